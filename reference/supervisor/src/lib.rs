@@ -16,6 +16,7 @@
 mod guard;
 pub mod links;
 pub mod network;
+mod owners;
 mod process;
 pub mod proxy;
 mod tree;

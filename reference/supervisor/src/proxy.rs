@@ -1,4 +1,4 @@
-//! TCP proxies between nodes. They hold traffic on cut links and count bytes.
+//! TCP proxies between nodes. They hold traffic on cut links and count bytes. A [`Framing`] can do more with it.
 //!
 //! # Invariants
 //! - Nothing crosses a cut link: no data, no close and no new connection. Held traffic resumes when the link
@@ -6,20 +6,20 @@
 //! - A connection is closed after being held for 30 s, like a TCP timeout. This bounds what a cut can hold.
 //! - No connection blocks another, because each has its own task and buffers.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::OnceCell;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::links::{Link, Links, TrafficKind};
-use crate::tree::{Tree, sockets};
+pub use crate::owners::Owners;
 
 /// How long a connection is held on a link that stays cut.
 const GIVE_UP: Duration = Duration::from_secs(30);
@@ -60,41 +60,44 @@ pub enum Sender {
     Owner(Owners),
 }
 
-/// The processes of each node. Clones share them.
-#[derive(Debug, Clone, Default)]
-pub struct Owners(Arc<Mutex<BTreeMap<i32, Tree>>>);
-
-impl Owners {
-    /// Sets a node's processes. `None` means that it is down.
-    pub fn set(&self, node: i32, tree: Option<Tree>) {
-        let mut trees = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        trees.remove(&node);
-        trees.extend(tree.map(|tree| (node, tree)));
-    }
-
-    fn runs(&self, node: i32) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&node)
-    }
-
-    /// The node that owns the socket with these two addresses.
-    fn of(&self, local: SocketAddr, remote: SocketAddr) -> Option<i32> {
-        let find = |_| sockets("self").into_iter().find(|one| (one.local, one.remote) == (local, remote));
-        // The kernel's table can skip a socket while others come and go.
-        let inode = (0..3).find_map(find)?.inode;
-        let trees = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        trees.into_iter().find(|(_, tree)| tree.sockets().contains(&inode)).map(|(node, _)| node)
-    }
+/// The direction of traffic on a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// From the side that opened it.
+    There,
+    /// To the side that opened it.
+    Back,
 }
 
-/// Serves connections until its task ends.
+/// Forwards a connection until it ends. An error closes it at both ends.
+pub type Forwarding = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
+
+/// Forwards the connections of a proxy, for example message by message. It must call [`Connection::until_open`] before it
+/// passes on what it has read.
+pub trait Framing: Send + Sync {
+    /// `ends` are the side that opened the connection, of which `read` has been read already, and the destination.
+    fn forward(
+        self: Arc<Self>,
+        connection: Arc<Connection>,
+        read: Vec<u8>,
+        ends: [TcpStream; 2],
+    ) -> Forwarding;
+}
+
+/// Serves connections until its task ends, and forwards their bytes as they come.
 pub async fn serve(listener: TcpListener, route: Route, links: Links) {
+    serve_framed(listener, route, links, Arc::new(Unframed)).await;
+}
+
+/// Serves connections until its task ends, and lets `framing` forward them.
+pub async fn serve_framed(listener: TcpListener, route: Route, links: Links, framing: Arc<dyn Framing>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                let (route, links) = (route.clone(), links.clone());
+                let passing = pass(stream, Instant::now(), route.clone(), links.clone(), framing.clone());
                 tokio::spawn(async move {
                     // The two nodes see an error as a closed connection.
-                    let _ = pass(stream, route, links).await;
+                    let _ = passing.await;
                 });
             }
             // The peer has already gone, or there are too many connections.
@@ -104,25 +107,51 @@ pub async fn serve(listener: TcpListener, route: Route, links: Links) {
 }
 
 /// One connection through a proxy.
-struct ProxiedConnection {
+#[derive(Debug)]
+pub struct Connection {
     route: Route,
     links: Links,
     /// The sender's address, and ours.
     ends: (SocketAddr, SocketAddr),
+    accepted: Instant,
     from: OnceCell<Option<i32>>,
 }
 
-impl ProxiedConnection {
-    /// The sending node. Finding a socket's owner takes milliseconds, so it is deferred until a cut could
-    /// matter.
-    async fn sender(&self) -> Option<i32> {
-        let owner = async || {
-            let (Sender::Owner(owners), (local, remote)) = (self.route.from.clone(), self.ends) else {
-                return None;
-            };
-            tokio::task::spawn_blocking(move || owners.of(local, remote)).await.ok().flatten()
+impl Connection {
+    /// The node that opened it, if a node did. Finding a socket's owner takes milliseconds, so it is deferred until it
+    /// could matter.
+    pub async fn sender(&self) -> Option<i32> {
+        let owner = async || match &self.route.from {
+            Sender::Owner(owners) => owners.of(self.ends, self.accepted).await,
+            _ => None,
         };
         *self.from.get_or_init(owner).await
+    }
+
+    /// The node that it leads to.
+    pub fn receiver(&self) -> i32 {
+        self.route.to
+    }
+
+    /// When the proxy accepted it.
+    pub fn accepted(&self) -> Instant {
+        self.accepted
+    }
+
+    /// Counts forwarded bytes as traffic.
+    pub fn count(&self, bytes: usize) {
+        self.links.count(self.route.talk, bytes);
+    }
+
+    /// Waits until the link in this direction is not cut.
+    ///
+    /// # Errors
+    /// If it stays cut for so long that the connection is to be closed.
+    pub async fn until_open(&self, direction: Direction) -> io::Result<()> {
+        match direction {
+            Direction::There => self.open(|from, to| [(from, to); 2]).await,
+            Direction::Back => self.open(|from, to| [(to, from); 2]).await,
+        }
     }
 
     /// Waits until neither of the links in `needed(sender, receiver)` is cut.
@@ -136,10 +165,15 @@ impl ProxiedConnection {
         Ok(())
     }
 
+    /// Opens a connection to the destination.
+    ///
     /// A proxy cannot forward a refused connection, only close it, and senders handle the two differently: a
     /// ZooKeeper follower that connects before its new leader is listening would abandon that leader. So the
     /// proxy retries for them.
-    async fn connect(&self) -> io::Result<TcpStream> {
+    ///
+    /// # Errors
+    /// If the destination does not listen.
+    pub async fn connect(&self) -> io::Result<TcpStream> {
         let deadline = Instant::now() + OPENING;
         let may_open = || matches!(&self.route.from, Sender::Owner(owners) if owners.runs(self.route.to));
         loop {
@@ -155,17 +189,17 @@ impl ProxiedConnection {
         &self,
         mut from: OwnedReadHalf,
         mut to: OwnedWriteHalf,
-        needed: fn(i32, i32) -> [Link; 2],
+        direction: Direction,
     ) -> io::Result<()> {
         let mut buffer = vec![0; BUFFER];
         loop {
             let count = from.read(&mut buffer).await;
-            self.open(needed).await?;
+            self.until_open(direction).await?;
             match count? {
                 0 => return to.shutdown().await,
                 count => {
                     to.write_all(&buffer[..count]).await?;
-                    self.links.count(self.route.talk, count);
+                    self.count(count);
                 }
             }
         }
@@ -182,7 +216,34 @@ impl ProxiedConnection {
     }
 }
 
-async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<()> {
+struct Unframed;
+
+impl Framing for Unframed {
+    fn forward(
+        self: Arc<Self>,
+        connection: Arc<Connection>,
+        read: Vec<u8>,
+        ends: [TcpStream; 2],
+    ) -> Forwarding {
+        Box::pin(async move {
+            let [(client_reader, client_writer), (server_reader, mut server_writer)] =
+                ends.map(TcpStream::into_split);
+            server_writer.write_all(&read).await?;
+            connection.count(read.len());
+            let there = connection.pump(client_reader, server_writer, Direction::There);
+            let back = connection.pump(server_reader, client_writer, Direction::Back);
+            tokio::try_join!(there, back).map(drop)
+        })
+    }
+}
+
+async fn pass(
+    mut client: TcpStream,
+    accepted: Instant,
+    route: Route,
+    links: Links,
+    framing: Arc<dyn Framing>,
+) -> io::Result<()> {
     client.set_nodelay(true)?;
     let (from, said) = match route.from {
         Sender::Node(from) => (Some(Some(from)), Vec::new()),
@@ -193,20 +254,14 @@ async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<(
         Sender::Owner(_) => (None, Vec::new()),
     };
     let ends = (client.peer_addr()?, client.local_addr()?);
-    let passage = ProxiedConnection { route, links, ends, from: OnceCell::new_with(from) };
+    let connection = Arc::new(Connection { route, links, ends, accepted, from: OnceCell::new_with(from) });
     // A handshake needs both directions.
-    passage.open(|from, to| [(from, to), (to, from)]).await?;
-    let mut server = passage.connect().await?;
+    connection.open(|from, to| [(from, to), (to, from)]).await?;
+    let server = connection.connect().await?;
     server.set_nodelay(true)?;
-    server.write_all(&said).await?;
-    passage.links.count(passage.route.talk, said.len());
-    let (client_reader, client_writer) = client.into_split();
-    let (server_reader, server_writer) = server.into_split();
-    let there = passage.pump(client_reader, server_writer, |from, to| [(from, to); 2]);
-    let back = passage.pump(server_reader, client_writer, |from, to| [(to, from); 2]);
     tokio::select! {
-        ended = async { tokio::try_join!(there, back) } => ended.map(drop),
-        never = passage.find_sender_in_time() => never,
+        ended = framing.forward(connection.clone(), said, [client, server]) => ended,
+        never = connection.find_sender_in_time() => never,
     }
 }
 
@@ -231,10 +286,8 @@ async fn introduction(client: &mut TcpStream) -> io::Result<(Option<i32>, Vec<u8
 
 #[cfg(test)]
 mod tests {
-    use std::future::Future;
-
     use super::*;
-    use crate::Process;
+    use crate::{Process, Tree};
 
     fn loopback(port: u16) -> SocketAddr {
         ([127, 0, 0, 1], port).into()

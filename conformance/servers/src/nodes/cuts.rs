@@ -1,17 +1,19 @@
 //! The links between a cluster's nodes: proxies on loopback, or network namespaces.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use highwater_proxy::Messages;
 use highwater_supervisor::links::{Link, Links, TrafficKind};
 use highwater_supervisor::network::Network;
-use highwater_supervisor::proxy::{Owners, Route, Sender, serve};
+use highwater_supervisor::proxy::{Owners, Route, Sender};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
+use crate::launch::CLIENT;
 use crate::launch::file::Method;
-use crate::launch::scope::Layout;
+use crate::launch::scope::{Format, Layout};
 
 /// The id that stands for all services at one end of a link.
 const SERVICES: i32 = 0;
@@ -21,6 +23,9 @@ pub(super) struct Cuts {
     ids: Vec<i32>,
     links: Links,
     pub(super) owners: Owners,
+    pub(super) messages: Messages,
+    /// The proxy in front of each node's client port, unless links are cut by namespaces.
+    pub(super) client_proxies: BTreeMap<i32, SocketAddr>,
     // Dropped before the network.
     _proxies: Runtime,
     pub(super) network: Option<Network>,
@@ -33,25 +38,41 @@ impl Cuts {
         let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let (links, owners) = (Links::default(), Owners::default());
-        let open =
-            |listen: (&str, u16), from: Sender, to: i32, (host, port): (&str, u16)| -> io::Result<()> {
-                let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
-                let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
-                    io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
-                })?;
-                runtime.spawn(serve(
-                    listener,
-                    Route { from, to, target, talk: TrafficKind::Brokers },
-                    links.clone(),
-                ));
-                Ok(())
-            };
+        let messages = Messages::new(&ids);
+        if layout.format != Format::Static {
+            messages.allow_voter_changes();
+        }
+        let open = |listen: (&str, u16),
+                    from: Sender,
+                    to: i32,
+                    (host, port): (&str, u16)|
+         -> io::Result<SocketAddr> {
+            let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
+            let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
+                io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
+            })?;
+            let address = listener.local_addr()?;
+            runtime.spawn(messages.clone().serve(
+                listener,
+                Route { from, to, target, talk: TrafficKind::Brokers },
+                links.clone(),
+            ));
+            Ok(address)
+        };
+        let mut client_proxies = BTreeMap::new();
         for (id, site) in layout.nodes() {
             for (name, &port) in &site.ports {
                 let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));
                 let by_host = site.proxy_host.as_deref().map(|host| (host, port));
-                for listen in by_port.into_iter().chain(by_host) {
-                    open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
+                // Clients get a proxy even if no node is told of it.
+                let is_client = method == Method::Proxies && name == CLIENT;
+                let unlisted =
+                    (is_client && by_port.or(by_host).is_none()).then_some((site.host.as_str(), 0));
+                for listen in by_port.into_iter().chain(by_host).chain(unlisted) {
+                    let address = open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
+                    if is_client {
+                        client_proxies.entry(id).or_insert(address);
+                    }
                 }
             }
         }
@@ -60,7 +81,7 @@ impl Cuts {
                 open((&site.host, proxy), Sender::Node(*id), SERVICES, (&site.host, site.ports[name]))?;
             }
         }
-        Ok(Self { ids, links, owners, _proxies: runtime, network })
+        Ok(Self { ids, links, owners, messages, client_proxies, _proxies: runtime, network })
     }
 
     /// The cut links between nodes.

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
+use highwater_proxy::Messages;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
@@ -215,6 +216,22 @@ impl Nodes {
         self.cuts.is_some()
     }
 
+    /// The messages that pass the proxies, if links are cut by proxies.
+    pub(crate) fn messages(&self) -> Option<Messages> {
+        self.cuts.as_ref().filter(|cuts| cuts.network.is_none()).map(|cuts| cuts.messages.clone())
+    }
+
+    /// Like [`Self::places`], but with the proxies in front of the client ports, if there are any. Rules on
+    /// [`Self::messages`] reach the clients that connect there.
+    pub(crate) fn proxied_places(&self) -> BTreeMap<i32, Place> {
+        let mut places = self.places();
+        for (id, proxy) in self.cuts.iter().flat_map(|cuts| &cuts.client_proxies) {
+            let (host, broker) = (proxy.ip().to_string(), proxy.port());
+            places.insert(*id, Place { host, broker, controller: None, election: None });
+        }
+        places
+    }
+
     /// # Errors
     /// If a node or service exited unexpectedly, or a cut leaks.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
@@ -303,6 +320,7 @@ impl Nodes {
         let instance = self.instance(ProcessRef::Node(id));
         instance.run("wipe", self.launch.node.wipe.as_ref())?;
         instance.prepare()?;
+        self.messages().inspect(|messages| messages.wiped(id));
         self.start(id)
     }
 
@@ -354,6 +372,7 @@ impl Nodes {
 
     /// Undoes all faults, so that all nodes are running and connected.
     pub(crate) fn repair(&mut self) -> Result<(), Fault> {
+        self.messages().inspect(Messages::discard_all);
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;
         }

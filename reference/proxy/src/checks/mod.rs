@@ -1,0 +1,298 @@
+//! Checks the votes, epochs and high watermarks that pass the proxies.
+//!
+//! A proxy sees a message after it was sent and before it is received, but connections overtake each other. So two messages
+//! are known to have been sent in order only if they share a connection, or if one responds to a request that passed after
+//! the other. Every check relies on one of these, or on no order at all.
+
+mod kraft;
+mod partitions;
+mod zab;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use highwater_supervisor::proxy::Direction;
+use highwater_wire::ApiKey;
+
+use crate::message::{Fields, Kind, Message, Peer};
+
+/// The most violations that are kept for a clause.
+const VIOLATIONS_MAX: usize = 3;
+
+/// How many of the latest epochs are remembered.
+const EPOCHS_MAX: usize = 256;
+
+/// Messages that contradict a clause of the specifications.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Violation {
+    /// The clause, such as `kraft/vote/1`.
+    pub clause: &'static str,
+    /// What happened.
+    pub what: String,
+    /// The messages that show it, oldest first, each with the time at which it passed.
+    pub messages: Vec<(Instant, String)>,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.clause, self.what)?;
+        let first = self.messages.first().map(|(at, _)| *at);
+        for (at, message) in &self.messages {
+            let after = first.map_or(Duration::ZERO, |first| at.saturating_duration_since(first));
+            write!(f, "\n  +{:.3}s {message}", after.as_secs_f64())?;
+        }
+        Ok(())
+    }
+}
+
+/// One part of a message that has passed.
+#[derive(Debug, Clone)]
+struct Seen {
+    from: Peer,
+    to: Peer,
+    /// Without its other parts.
+    message: Arc<Message>,
+}
+
+impl Seen {
+    fn new(from: Peer, to: Peer, message: &Arc<Message>, part: Option<&Fields>) -> Self {
+        let is_small =
+            message.parts.len() <= 1 && message.request.as_ref().is_none_or(|one| one.parts.len() <= 1);
+        let message = match is_small {
+            true => message.clone(),
+            false => Arc::new(Message {
+                common: message.common.clone(),
+                parts: part.into_iter().cloned().collect(),
+                at: message.at,
+                ..Message::new(message.kind, message.side)
+            }),
+        };
+        Self { from, to, message }
+    }
+
+    fn at(&self) -> Instant {
+        self.message.at
+    }
+
+    /// The request that this responds to.
+    fn request(&self) -> Option<Self> {
+        Some(Self { from: self.to, to: self.from, message: self.message.request.clone()? })
+    }
+}
+
+/// A value, and the message that showed it.
+type Shown<T = i64> = (T, Seen);
+
+/// What the checks remember of one connection.
+#[derive(Debug)]
+pub(crate) struct Link {
+    server: i32,
+    accepted: Instant,
+    /// Whether it has carried a message between nodes that the checks read.
+    is_checked: bool,
+    kraft: kraft::Link,
+    partitions: partitions::Link,
+    zab: zab::Link,
+}
+
+impl Link {
+    pub(crate) fn new(server: i32, accepted: Instant) -> Self {
+        let (kraft, partitions, zab) = Default::default();
+        Self { server, accepted, is_checked: false, kraft, partitions, zab }
+    }
+}
+
+/// What the checks of all protocols share.
+#[derive(Debug, Default)]
+struct Findings {
+    nodes: BTreeSet<i32>,
+    /// When each node last lost its disk.
+    wiped: BTreeMap<i32, Instant>,
+    /// Whether majorities cannot be counted, because the voters can change or a message has passed unread.
+    is_uncounted: bool,
+    checked: BTreeMap<&'static str, u64>,
+    violations: Vec<Violation>,
+}
+
+impl Findings {
+    /// Records a check. If it fails, `failure` says what happened and gives the messages.
+    fn check(&mut self, clause: &'static str, holds: bool, failure: impl FnOnce() -> (String, Vec<Seen>)) {
+        *self.checked.entry(clause).or_default() += 1;
+        if holds || self.violations.iter().filter(|other| other.clause == clause).count() >= VIOLATIONS_MAX {
+            return;
+        }
+        let (what, mut shown) = failure();
+        shown.sort_by_key(Seen::at);
+        let describe =
+            |seen: &Seen| (seen.at(), seen.message.describe(seen.from, seen.to, &seen.message.parts));
+        if !self.violations.iter().any(|other| other.what == what) {
+            self.violations.push(Violation { clause, what, messages: shown.iter().map(describe).collect() });
+        }
+    }
+
+    /// Checks that a value is at least the previous one, which it then replaces.
+    fn check_order(
+        &mut self,
+        clause: &'static str,
+        last: &mut Option<Shown>,
+        now: Shown,
+        what: impl Fn() -> String,
+    ) {
+        if let Some((before, earlier)) = last {
+            self.check(clause, now.0 >= *before, || {
+                (
+                    format!("{} went back from {before} to {}", what(), now.0),
+                    vec![earlier.clone(), now.1.clone()],
+                )
+            });
+        }
+        *last = Some(now);
+    }
+
+    /// Checks that a leader is the one that was seen first.
+    fn check_leader(
+        &mut self,
+        clause: &'static str,
+        first: &Shown<i32>,
+        now: &Shown<i32>,
+        of: impl Fn() -> String,
+    ) {
+        self.check(clause, first.0 == now.0, || {
+            (format!("n{} and n{} both lead {}", first.0, now.0, of()), vec![first.1.clone(), now.1.clone()])
+        });
+    }
+
+    /// The node with this id.
+    fn node(&self, id: Option<i64>) -> Option<i32> {
+        id?.try_into().ok().filter(|id| self.nodes.contains(id))
+    }
+
+    /// Whether a node still has the disk that it had when a connection was opened.
+    fn has_same_disk(&self, node: i32, opened: Instant) -> bool {
+        self.wiped.get(&node).is_none_or(|wiped| *wiped < opened)
+    }
+}
+
+/// What is known of the latest epochs.
+#[derive(Debug, Default)]
+struct Epochs<T> {
+    known: BTreeMap<i64, T>,
+    /// The latest epoch when a node last lost its disk. It may vote again in all epochs up to this one.
+    forgotten: Option<i64>,
+}
+
+impl<T: Default> Epochs<T> {
+    /// `None` for an epoch that is too old.
+    fn get(&mut self, epoch: i64) -> Option<&mut T> {
+        self.known.entry(epoch).or_default();
+        if self.known.len() > EPOCHS_MAX {
+            self.known.pop_first();
+        }
+        self.known.get_mut(&epoch)
+    }
+
+    fn wiped(&mut self) {
+        self.forgotten = self.known.keys().next_back().copied();
+    }
+
+    /// Whether every voter remembers what it did in an epoch.
+    fn is_remembered(&self, epoch: i64) -> bool {
+        Some(epoch) > self.forgotten
+    }
+}
+
+/// A message between two nodes.
+struct Passing<'a> {
+    dialler: i32,
+    server: i32,
+    /// When their connection was opened.
+    opened: Instant,
+    direction: Direction,
+    message: &'a Arc<Message>,
+}
+
+impl Passing<'_> {
+    fn sender(&self) -> i32 {
+        if self.direction == Direction::There { self.dialler } else { self.server }
+    }
+
+    fn seen(&self, part: Option<&Fields>) -> Seen {
+        let receiver = if self.direction == Direction::There { self.server } else { self.dialler };
+        Seen::new(Peer::Node(self.sender()), Peer::Node(receiver), self.message, part)
+    }
+
+    fn is(&self, api: ApiKey) -> bool {
+        self.message.kind == Kind::Api(api.key())
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Checks {
+    findings: Findings,
+    kraft: kraft::Quorum,
+    partitions: partitions::Leaders,
+    zab: zab::Ensemble,
+}
+
+impl Checks {
+    pub(crate) fn new(nodes: &[i32]) -> Self {
+        Self {
+            findings: Findings { nodes: nodes.iter().copied().collect(), ..Findings::default() },
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn observe(
+        &mut self,
+        link: &mut Link,
+        dialler: Option<i32>,
+        direction: Direction,
+        message: &Arc<Message>,
+    ) {
+        let findings = &mut self.findings;
+        let is_vote = message.kind == Kind::Api(ApiKey::Vote.key());
+        let is_node = |id: &i32| findings.nodes.contains(id);
+        let Some(dialler) = dialler.filter(is_node).filter(|_| is_node(&link.server)) else {
+            findings.is_uncounted |= is_vote || matches!(message.kind, Kind::Packet(_));
+            return;
+        };
+        let passing = Passing { dialler, server: link.server, opened: link.accepted, direction, message };
+        match message.kind {
+            Kind::Api(_) => {
+                link.is_checked |= self.kraft.observe(findings, &mut link.kraft, &passing);
+                self.partitions.observe(findings, &mut link.partitions, &passing);
+            }
+            Kind::Packet(_) | Kind::NewLeaderAck => {
+                link.is_checked = true;
+                self.zab.observe(findings, &mut link.zab, &passing);
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes that the rest of a connection passes unread.
+    pub(crate) fn lose_sight_of(&mut self, link: &Link) {
+        self.findings.is_uncounted |= link.is_checked;
+    }
+
+    pub(crate) fn stop_counting(&mut self) {
+        self.findings.is_uncounted = true;
+    }
+
+    pub(crate) fn wiped(&mut self, node: i32) {
+        self.findings.wiped.insert(node, Instant::now());
+        self.kraft.wiped(node);
+        self.zab.wiped(node);
+    }
+
+    pub(crate) fn violations(&self) -> Vec<Violation> {
+        self.findings.violations.clone()
+    }
+
+    pub(crate) fn checked(&self) -> BTreeMap<&'static str, u64> {
+        self.findings.checked.clone()
+    }
+}

@@ -1,0 +1,87 @@
+//! The checks of the replication of partitions. They need topic ids, because a topic that is created again under the same
+//! name starts again at epoch 0.
+
+use std::collections::BTreeMap;
+
+use highwater_wire::{ApiKey, ErrorCode, Uuid};
+
+use super::{Findings, Passing, Shown};
+use crate::message::{Field, Fields, PARTS_MAX, Side};
+
+/// The most leader epochs that are remembered, over all partitions.
+const LEADERS_MAX: usize = 1 << 14;
+
+type Partition = (Uuid, i64);
+
+fn name(part: &Fields) -> String {
+    let topic = part.text(Field::Topic).map(|topic| topic.escape_debug().to_string());
+    let topic = topic.or_else(|| part.topic_id().map(|id| format!("{:032x}", id.0)));
+    format!("{}-{}", topic.unwrap_or_default(), part.number(Field::Partition).unwrap_or_default())
+}
+
+/// What a connection's fetches have last said of a partition.
+#[derive(Debug, Default)]
+struct Fetched {
+    epoch: Option<Shown>,
+    served_epoch: i64,
+    high_watermark: Option<Shown>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Link(BTreeMap<Partition, Fetched>);
+
+impl Link {
+    fn get(&mut self, partition: Partition) -> &mut Fetched {
+        if self.0.len() > PARTS_MAX {
+            self.0.clear();
+        }
+        self.0.entry(partition).or_default()
+    }
+}
+
+/// The leader of each epoch of each partition.
+#[derive(Debug, Default)]
+pub(super) struct Leaders(BTreeMap<(i64, Partition), Shown<i32>>);
+
+impl Leaders {
+    pub(super) fn observe(&mut self, findings: &mut Findings, link: &mut Link, passing: &Passing<'_>) {
+        let message = passing.message;
+        let is_fetch = passing.is(ApiKey::Fetch) && message.common.get(Field::Replica).is_some();
+        if !is_fetch && !passing.is(ApiKey::AlterPartition) {
+            return;
+        }
+        let is_request = message.side == Some(Side::Request);
+        // A controller that has lost its disk can cost the quorum committed records, and with them leader epochs.
+        let are_epochs_unique = findings.wiped.is_empty();
+        for part in message.parts.iter().filter(|part| is_request || part.has_error(ErrorCode::NONE)) {
+            let partition =
+                part.topic_id().filter(|id| *id != Uuid::METADATA).zip(part.number(Field::Partition));
+            let (Some(partition), Some(epoch)) = (partition, part.number(Field::Epoch)) else { continue };
+            let (sender, seen) = (passing.sender(), passing.seen(Some(part)));
+            if is_fetch && is_request {
+                let what = || format!("the epoch in n{sender}'s fetches of {}", name(part));
+                if are_epochs_unique {
+                    findings.check_order("isr/fetch/1", &mut link.get(partition).epoch, (epoch, seen), what);
+                }
+                continue;
+            }
+            let leader = if is_fetch { Some(sender) } else { findings.node(part.number(Field::Leader)) };
+            if let Some(now) = leader.filter(|_| are_epochs_unique).map(|leader| (leader, seen.clone())) {
+                if self.0.len() > LEADERS_MAX {
+                    self.0.pop_first();
+                }
+                let first = self.0.entry((epoch, partition)).or_insert_with(|| now.clone());
+                findings
+                    .check_leader("isr/elect/1", first, &now, || format!("{} in epoch {epoch}", name(part)));
+            }
+            if let Some(offset) = part.number(Field::HighWatermark).filter(|_| !message.is_pipelined) {
+                let fetched = link.get(partition);
+                if std::mem::replace(&mut fetched.served_epoch, epoch) != epoch {
+                    fetched.high_watermark = None;
+                }
+                let what = || format!("n{sender}'s high watermark of {} in epoch {epoch}", name(part));
+                findings.check_order("isr/read/3", &mut fetched.high_watermark, (offset, seen), what);
+            }
+        }
+    }
+}

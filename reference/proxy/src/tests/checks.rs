@@ -1,0 +1,184 @@
+use highwater_wire::Uuid;
+use highwater_wire::messages::*;
+
+use super::*;
+
+const TOPIC: Uuid = Uuid(7);
+
+impl Proxies {
+    #[track_caller]
+    fn violate(&self, clauses: &[&str]) {
+        let violations = self.messages.violations();
+        assert_eq!(violations.iter().map(|one| one.clause).collect::<Vec<_>>(), clauses, "{violations:#?}");
+    }
+
+    /// A voter grants a candidate's request. `log` is the candidate's last epoch and end offset.
+    fn grant(&self, voter: usize, candidate: i32, epoch: i32, log: (i32, i64), pre_vote: bool) {
+        let asked = vote::request::PartitionData {
+            replica_epoch: epoch,
+            replica_id: candidate,
+            last_offset_epoch: log.0,
+            last_offset: log.1,
+            pre_vote,
+            ..Default::default()
+        };
+        let granted = vote::response::PartitionData {
+            leader_id: -1,
+            leader_epoch: epoch,
+            vote_granted: true,
+            ..Default::default()
+        };
+        let asked = vec![vote::request::TopicData { partitions: vec![asked], ..Default::default() }];
+        let granted = vec![vote::response::TopicData { partitions: vec![granted], ..Default::default() }];
+        let response = VoteResponse { topics: granted, ..Default::default() };
+        self.connect(voter).exchange(2, &VoteRequest { topics: asked, ..Default::default() }, &response);
+    }
+
+    /// A follower synchronises with a leader, which has nothing to send.
+    fn follow(&self, follower: i64, leader: usize, epoch: i64) -> Ends {
+        let mut ends = self.join(follower, leader, epoch - 1, epoch);
+        ends.back(&[quorum(packet::DIFF, 0, &[]), quorum(packet::NEW_LEADER, epoch << 32, &[])].concat());
+        ends.there(&quorum(packet::ACK, epoch << 32, &[]));
+        ends.back(&quorum(packet::UP_TO_DATE, -1, &[]));
+        ends
+    }
+}
+
+impl Ends {
+    /// A fetch from the end of a log whose last epoch is the current one. A negative high watermark tells it to truncate.
+    fn fetch(&mut self, topic_id: Uuid, replica_id: i32, epoch: i32, offset: i64, high_watermark: i64) {
+        let asked = fetch::request::FetchPartition {
+            current_leader_epoch: epoch,
+            last_fetched_epoch: epoch,
+            fetch_offset: offset,
+            ..Default::default()
+        };
+        let mut served = fetch::response::PartitionData { high_watermark, ..Default::default() };
+        if high_watermark < 0 {
+            served.diverging_epoch.end_offset = 0;
+        }
+        let topics =
+            vec![fetch::request::FetchTopic { topic_id, partitions: vec![asked], ..Default::default() }];
+        let responses = vec![fetch::response::FetchableTopicResponse {
+            topic_id,
+            partitions: vec![served],
+            ..Default::default()
+        }];
+        let response = FetchResponse { responses, ..Default::default() };
+        self.exchange(13, &FetchRequest { replica_id, topics, ..Default::default() }, &response);
+    }
+
+    fn packet_back(&mut self, kind: i32, counter: i64) {
+        self.back(&quorum(kind, (1 << 32) + counter, &[]));
+    }
+}
+
+#[test]
+fn second_vote_in_an_epoch_is_a_violation_unless_it_is_a_pre_vote_or_from_a_new_disk() {
+    let proxies = Proxies::new();
+    proxies.grant(1, 2, 5, (0, 0), false);
+    proxies.grant(1, 2, 5, (0, 0), false);
+    proxies.grant(1, 3, 5, (0, 0), true);
+    proxies.messages.wiped(1);
+    proxies.grant(1, 3, 5, (0, 0), false);
+    proxies.violate(&[]);
+    proxies.grant(1, 2, 5, (0, 0), false);
+    proxies.violate(&["kraft/vote/1"]);
+    let violation = &proxies.messages.violations()[0];
+    assert_eq!(violation.what, "n1 voted for n3 and for n2 in epoch 5");
+    assert_eq!(violation.messages.len(), 4);
+    assert_eq!(
+        violation.messages[3].1,
+        "n1 -> n2: Vote response client-id=app replica=2 pre-vote=no epoch=5 granted=yes"
+    );
+}
+
+#[test]
+fn vote_for_a_shorter_log_is_a_violation_unless_the_voter_has_truncated() {
+    let proxies = Proxies::new();
+    proxies.connect(3).fetch(Uuid::METADATA, 1, 2, 10, 0);
+    proxies.grant(1, 2, 3, (2, 10), false);
+    proxies.violate(&[]);
+    proxies.grant(1, 2, 4, (2, 9), false);
+    proxies.grant(1, 2, 4, (1, 50), true);
+    proxies.violate(&["kraft/vote/2", "kraft/prevote/3"]);
+    proxies.connect(3).fetch(Uuid::METADATA, 1, 5, 10, -1);
+    proxies.grant(1, 2, 6, (2, 9), false);
+    proxies.violate(&["kraft/vote/2", "kraft/prevote/3"]);
+}
+
+#[test]
+fn quorum_has_one_leader_in_an_epoch_and_it_has_a_majority() {
+    let proxies = Proxies::new();
+    proxies.grant(1, 3, 2, (0, 0), false);
+    proxies.connect(3).fetch(Uuid::METADATA, 1, 2, 0, 0);
+    proxies.violate(&[]);
+    proxies.connect(2).fetch(Uuid::METADATA, 1, 2, 0, 0);
+    proxies.violate(&["kraft/safety/1"]);
+    let asked = vote::request::PartitionData { replica_epoch: 3, replica_id: 2, ..Default::default() };
+    let topics = vec![vote::request::TopicData { partitions: vec![asked], ..Default::default() }];
+    proxies.connect(1).there(&request(&VoteRequest { topics, ..Default::default() }, 2, 1));
+    proxies.connect(2).fetch(Uuid::METADATA, 1, 3, 0, 0);
+    proxies.violate(&["kraft/safety/1", "kraft/vote/5"]);
+}
+
+#[test]
+fn quorum_epoch_and_high_watermark_neither_go_back_nor_run_ahead() {
+    let proxies = Proxies::new();
+    proxies.grant(1, 3, 2, (0, 0), false);
+    let mut ends = proxies.connect(3);
+    [(4, 3), (5, 5), (5, 4), (5, 6)]
+        .into_iter()
+        .for_each(|(at, high)| ends.fetch(Uuid::METADATA, 1, 2, at, high));
+    proxies.violate(&["kraft/commit/4", "kraft/commit/3"]);
+    proxies.grant(1, 2, 1, (9, 9), true);
+    proxies.violate(&["kraft/commit/4", "kraft/commit/3", "kraft/epoch/7"]);
+}
+
+#[test]
+fn partition_has_one_leader_in_an_epoch_and_its_high_watermark_stays() {
+    let proxies = Proxies::new();
+    let mut ends = proxies.connect(1);
+    ends.fetch(TOPIC, 2, 3, 9, 9);
+    ends.fetch(TOPIC, 2, 4, 9, 8);
+    // The same name with another id, and a consumer.
+    ends.fetch(Uuid(8), 2, 0, 0, 0);
+    proxies.connect(3).fetch(TOPIC, -1, 4, 0, 0);
+    proxies.violate(&[]);
+    ends.fetch(TOPIC, 2, 4, 9, 7);
+    ends.fetch(TOPIC, 2, 3, 9, 9);
+    proxies.connect(3).fetch(TOPIC, 2, 4, 9, 9);
+    proxies.violate(&["isr/read/3", "isr/fetch/1", "isr/elect/1"]);
+}
+
+#[test]
+fn commit_follows_its_proposal_and_a_majority_of_acks() {
+    let proxies = Proxies::new();
+    let (mut one, mut two) = (proxies.follow(1, 3, 1), proxies.follow(2, 3, 1));
+    one.packet_back(packet::PROPOSAL, 1);
+    two.packet_back(packet::PROPOSAL, 1);
+    one.there(&quorum(packet::ACK, (1 << 32) + 1, &[]));
+    two.packet_back(packet::COMMIT, 1);
+    proxies.violate(&[]);
+    one.packet_back(packet::PROPOSAL, 2);
+    one.packet_back(packet::COMMIT, 2);
+    proxies.violate(&["zab/broadcast/4"]);
+    one.there(&quorum(packet::ACK, (1 << 32) + 2, &[]));
+    two.packet_back(packet::COMMIT, 2);
+    two.packet_back(packet::PROPOSAL, 3);
+    proxies.violate(&["zab/broadcast/4", "zab/safety/9", "zab/broadcast/1"]);
+}
+
+#[test]
+fn epoch_is_accepted_once_and_established_by_one_leader_with_a_majority() {
+    let proxies = Proxies::new();
+    proxies.follow(1, 3, 4);
+    proxies.messages.wiped(1);
+    proxies.follow(1, 2, 4);
+    proxies.follow(1, 3, 5);
+    proxies.violate(&[]);
+    proxies.follow(1, 2, 5);
+    proxies.violate(&["zab/log/1", "zab/log/1", "zab/safety/4"]);
+    proxies.join(2, 1, 7, 7).back(&quorum(packet::UP_TO_DATE, -1, &[]));
+    proxies.violate(&["zab/log/1", "zab/log/1", "zab/safety/4", "zab/discovery/4", "zab/sync/13"]);
+}
