@@ -78,7 +78,7 @@ impl Started {
     /// unusable.
     fn again(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Option<Cluster> {
         let (mut nodes, left) = self.kept.borrow_mut().take()?;
-        if !nodes.are(ids, config) || (nodes.is_used && !self.reuses) {
+        if !nodes.are(ids, config) || !self.starter.would_start(&nodes) || (nodes.is_used && !self.reuses) {
             return None;
         }
         // A failure here is not the next scenario's fault, so it gets new nodes.
@@ -116,6 +116,11 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
+fn brokers_alone(setup: &Setup) -> Vec<i32> {
+    let is_alone = |node: &&Member| !setup.controllers.is_empty() && !setup.controllers.contains(node);
+    setup.cluster.iter().filter(is_alone).map(|node| node.0.into()).collect()
+}
+
 fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
@@ -125,6 +130,14 @@ fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
 impl Builder for Started {
     fn name(&self) -> String {
         self.starter.launch.name().to_owned()
+    }
+
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
@@ -137,6 +150,12 @@ impl Builder for Started {
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() {
+            return Err(Fault::Unsupported(
+                "nodes that are only brokers, while the voters change".to_owned(),
+            ));
+        }
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
         // Two clusters at once would need the same addresses.
@@ -152,6 +171,11 @@ impl Builder for Started {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone)
+        {
+            return Err(Fault::Unsupported("nodes that are only brokers".to_owned()));
+        }
         let cluster = match self.again(&ids, &config) {
             Some(cluster) => cluster,
             None => self.afresh(&ids, &config)?,

@@ -52,6 +52,7 @@ mod client;
 mod compat;
 mod ensemble;
 mod faults;
+mod held_messages;
 mod launch;
 mod nodes;
 mod offers;

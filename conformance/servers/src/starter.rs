@@ -17,13 +17,23 @@ pub(crate) struct Starter {
     cache: Rc<Scratch>,
     /// How links are cut, or why they cannot be.
     method: Result<Method, String>,
+    /// Whether the next nodes must be behind proxies.
+    holds_messages: bool,
+    /// Which of the next nodes are not controllers.
+    pub(crate) brokers_alone: Vec<i32>,
 }
 
 impl Starter {
     pub(crate) fn new(launch: Arc<Launch>) -> Result<Self, Fault> {
         let cache = Scratch::new("hw-cache-")
             .map_err(|error| Fault::Broken(format!("no temporary directory: {error}; set TMPDIR")))?;
-        Ok(Self { method: launch.method(), cache: Rc::new(cache), launch })
+        Ok(Self {
+            method: launch.method(),
+            cache: Rc::new(cache),
+            launch,
+            holds_messages: false,
+            brokers_alone: Vec::new(),
+        })
     }
 
     pub(crate) fn unlinked(&self) -> Option<&str> {
@@ -34,7 +44,28 @@ impl Starter {
     pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
         let mut all = self.launch.capabilities();
         all.extend(self.method.is_ok().then_some(Capability::Links));
+        all.extend(self.capabilities_on_request());
         all
+    }
+
+    pub(crate) fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        let has_roles = !self.launch.is_ensemble() && self.launch.uses("process.roles");
+        let late_messages = self.launch.allows_proxies().then_some(Capability::LateMessages);
+        late_messages.into_iter().chain(has_roles.then_some(Capability::BrokersAlone)).collect()
+    }
+
+    pub(crate) fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.holds_messages = needs.contains(&Capability::LateMessages) && self.launch.allows_proxies();
+    }
+
+    fn next_method(&self) -> Option<Method> {
+        if self.holds_messages { Some(Method::Proxies) } else { self.method.clone().ok() }
+    }
+
+    /// Whether these nodes have the links and the roles that the next ones would.
+    pub(crate) fn would_start(&self, nodes: &Nodes) -> bool {
+        nodes.messages().is_some() == (self.next_method() == Some(Method::Proxies))
+            && nodes.brokers_alone() == self.brokers_alone
     }
 
     pub(crate) fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
@@ -43,7 +74,14 @@ impl Starter {
             Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
             None => "-Xshare:auto".to_owned(),
         };
-        Plan { ids, settings, method: self.method.clone().ok(), java_class_option, is_dynamic: false }
+        Plan {
+            ids,
+            settings,
+            method: self.next_method(),
+            java_class_option,
+            is_dynamic: false,
+            brokers_alone: self.brokers_alone.clone(),
+        }
     }
 
     /// Sets nodes up, and leaves them down.
@@ -94,6 +132,7 @@ impl Starter {
             settings: &BTreeMap::new(),
             method: None,
             is_dynamic: false,
+            brokers_alone: Vec::new(),
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;

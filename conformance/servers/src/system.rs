@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::scenario::{Member, Step, Value};
 use highwater_conformance_suite::targets::cluster::application::Applications;
 use highwater_conformance_suite::targets::cluster::{
-    Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
+    Acks, Clients, Clock, Election, HeldMessages, Links, PartitionView, Partitions, Pauses, ReplicaView,
+    Topic,
 };
 use highwater_conformance_suite::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
@@ -17,6 +18,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::adapted::Injector;
 use crate::faults::{Injection, impl_faults};
+use crate::held_messages::Holds;
 use crate::nodes::Nodes;
 use crate::ready::{LOOK, unready, wait_for_brokers};
 use crate::settings::ClientSettings;
@@ -33,6 +35,7 @@ pub(crate) struct Cluster {
     // Dropped before the nodes, so that no connection is open when they stop.
     wire: Wire,
     runtime: Runtime,
+    holds: Option<Holds>,
     nodes: Option<Nodes>,
     /// Injects the faults if an adapter started the nodes.
     adapter: Option<Injector>,
@@ -51,7 +54,8 @@ impl Cluster {
     /// Creates a cluster. `nodes` are those that the suite started, if any.
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: ReusableNodes) -> Result<Self, Fault> {
         let runtime = runtime(&mut Builder::new_current_thread())?;
-        Ok(Self { wire, runtime, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
+        let holds = Holds::on(nodes.as_ref(), false);
+        Ok(Self { wire, runtime, holds, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
     }
 
     pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
@@ -193,6 +197,10 @@ impl System for Cluster {
         pauses: Pauses where Self::has_faults;
         voters: Voters;
         probes: Probes;
+    }
+
+    fn letters(&mut self) -> Option<&mut dyn HeldMessages> {
+        Some(self.holds.as_mut()?)
     }
 }
 

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use highwater_server::config::parse_override;
 
 use crate::control::Command;
+use crate::faults::FaultArguments;
 use crate::layout::NODES_MAX;
 
 /// What `highwater cluster` is told.
@@ -15,7 +16,7 @@ pub struct ClusterArguments {
     #[command(flatten)]
     pub(crate) run: RunArguments,
     #[command(subcommand)]
-    pub(crate) order: Option<OrderArguments>,
+    pub(crate) order: Option<Orders>,
 }
 
 /// How a cluster is run.
@@ -47,6 +48,9 @@ pub(crate) struct RunArguments {
     /// Connect nodes directly instead of through proxies: slightly faster, but links cannot be cut
     #[arg(long)]
     pub(crate) direct: bool,
+    /// Pass clients through proxies too, and read every message, so that `highwater cluster fault` works; slower
+    #[arg(long, conflicts_with = "direct")]
+    pub(crate) faults: bool,
     /// Print events line by line instead of the live view
     #[arg(long)]
     pub(crate) plain: bool,
@@ -84,6 +88,21 @@ pub(crate) struct ToNode {
 }
 
 /// Commands for a running cluster.
+#[derive(Debug, Clone, Subcommand)]
+pub(crate) enum Orders {
+    #[command(flatten)]
+    Other(OrderArguments),
+    /// Hold, delay, drop or repeat single messages, or return errors; needs a cluster started with --faults
+    Fault {
+        #[command(subcommand)]
+        fault: FaultArguments,
+        /// The cluster's directory
+        #[arg(long, value_name = "DIR", global = true)]
+        dir: Option<PathBuf>,
+    },
+}
+
+/// Commands for its nodes and links.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum OrderArguments {
     /// Kill a node with SIGKILL

@@ -19,6 +19,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::ClusterError;
+use crate::faults::Faults;
 use crate::state::ClusterState;
 
 /// The maximum size of a command.
@@ -151,17 +152,17 @@ pub(crate) fn listen(directory: &Path) -> Result<UnixListener, ClusterError> {
 }
 
 /// Accepts commands until its task ends.
-pub(crate) async fn serve(listener: UnixListener, orders: mpsc::Sender<Order>) {
+pub(crate) async fn serve(listener: UnixListener, orders: mpsc::Sender<Order>, faults: Faults) {
     while let Ok((stream, _)) = listener.accept().await {
-        let orders = orders.clone();
+        let (orders, faults) = (orders.clone(), faults.clone());
         tokio::spawn(async move {
             // On an error, the client sees its connection close.
-            let _ = converse(stream, orders).await;
+            let _ = converse(stream, orders, faults).await;
         });
     }
 }
 
-async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result<()> {
+async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>, faults: Faults) -> io::Result<()> {
     let (reader, mut writer) = stream.into_split();
     let mut reader = tokio::io::BufReader::new(reader);
     loop {
@@ -169,11 +170,12 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
         if (&mut reader).take(ORDER_MAX).read_until(b'\n', &mut line).await? == 0 {
             return Ok(());
         }
-        let done = match serde_json::from_slice(&line) {
-            Ok(command) => submit(&orders, command)
+        let done = match (faults.serve(&line).await, serde_json::from_slice(&line)) {
+            (Some(done), _) => done,
+            (None, Ok(command)) => submit(&orders, command)
                 .await
                 .unwrap_or_else(|| Done::refused("the cluster is stopping".to_owned())),
-            Err(error) => Done::refused(format!(
+            (None, Err(error)) => Done::refused(format!(
                 "found {:?} ({error}), expected a command such as {{\"command\":\"kill\",\"node\":1}}",
                 String::from_utf8_lossy(&line).trim_end()
             )),
@@ -193,6 +195,15 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
 /// # Errors
 /// If no cluster runs there, or it rejects the command.
 pub fn order(directory: &Path, command: &Command) -> Result<Done, ClusterError> {
+    exchange(directory, command, Duration::ZERO)
+}
+
+/// Sends any command, which may wait for this long on purpose.
+pub(crate) fn exchange(
+    directory: &Path,
+    command: &impl Serialize,
+    waits: Duration,
+) -> Result<Done, ClusterError> {
     let place = directory.display();
     let path = socket(directory);
     let stream = StdUnixStream::connect(&path).map_err(|error| {
@@ -202,7 +213,7 @@ pub fn order(directory: &Path, command: &Command) -> Result<Done, ClusterError> 
         ))
     })?;
     let failed = |error: io::Error| ClusterError::Failed(format!("{}: no response: {error}", path.display()));
-    stream.set_read_timeout(Some(ANSWER_MAX)).map_err(failed)?;
+    stream.set_read_timeout(Some(ANSWER_MAX + waits)).map_err(failed)?;
     let mut line = serde_json::to_vec(command).map_err(|error| failed(error.into()))?;
     line.push(b'\n');
     (&stream).write_all(&line).map_err(failed)?;

@@ -467,8 +467,7 @@ impl Layout {
         let controller = node.controller.map(|port| format!("CONTROLLER://127.0.0.1:{port}"));
         if let Some(ports) = node.broker {
             let (client, internal, advertised) = (ports.client, ports.internal, ports.told);
-            let brokers =
-                |internal| format!("PLAINTEXT://127.0.0.1:{client},INTERNAL://127.0.0.1:{internal}");
+            let brokers = |internal| broker_listeners(client, internal);
             let listeners: Vec<String> = [brokers(internal)].into_iter().chain(controller).collect();
             pairs.extend([
                 ("listeners", listeners.join(",")),
@@ -502,6 +501,11 @@ impl Layout {
         };
         file.text()
     }
+}
+
+/// The listeners of a broker with these ports.
+pub(crate) fn broker_listeners(client: u16, internal: u16) -> String {
+    format!("PLAINTEXT://127.0.0.1:{client},INTERNAL://127.0.0.1:{internal}")
 }
 
 /// A node's directory.

@@ -10,7 +10,7 @@
 //! node 1 ──► proxy (1 to 2) ─► controller of node 2        a cut blocks the proxy
 //! node 1 ──► proxy to 2    ──► INTERNAL listener of node 2
 //! node 1 ──► proxies (1 to 2) ► coordination server of node 2, without a quorum
-//! client ────────────────────► PLAINTEXT listener of node 2
+//! client ────────────────────► PLAINTEXT listener of node 2     with --faults, through a proxy too
 //! ```
 //!
 //! | part | does |
@@ -20,6 +20,7 @@
 //! | [`links`] | traffic between nodes, and cuts; the proxies come from `highwater-supervisor` |
 //! | supervisor | runs commands, and tracks each node's process |
 //! | [`control`] | commands over a socket, one line of JSON each |
+//! | faults | `highwater cluster fault`: rules for the proxies of `highwater-proxy` |
 //! | watch | polls the nodes |
 //! | [`state`] | the cluster's state, for the view, JSON and events |
 //! | [`view`] | draws the state on a terminal, and handles keys |
@@ -46,12 +47,12 @@
 //!   at all. A one-way cut holds the bytes in one direction. A network would also lose the acknowledgements
 //!   for the other.
 //! - A connection that has been held for 30 s is closed, regardless of the operating system's own limits.
-//! - Clients reach brokers directly, so cuts never affect them.
+//! - Cuts never affect clients.
 //! - A broker's proxy identifies nodes by the name in their first request (`node-N`). A peer with any other
 //!   name is never cut off.
 //!
 //! # Not implemented
-//! - Delays, loss of single packets, rate limits. Clusters that span several machines.
+//! - Loss of single packets, rate limits. Clusters that span several machines.
 //! - The view does not scroll. Partitions that do not fit are only counted, and those beyond 200 are not
 //!   polled.
 //! - Nodes cannot be added to a stored layout.
@@ -60,9 +61,11 @@ mod arguments;
 pub mod compare;
 pub mod control;
 mod error;
+mod faults;
 pub mod layout;
 mod ports;
 mod process;
+mod proxies;
 mod run;
 pub mod state;
 mod status;

@@ -6,23 +6,22 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use highwater_supervisor::proxy::{self, Route, Sender};
-use tokio::net::TcpListener;
+use highwater_proxy::Messages;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
+use crate::arguments::{ClusterArguments, OrderArguments, Orders, RunArguments};
 use crate::control::{self, Command, Order};
-use crate::layout::{self, ControllerElection, EnsembleProxy, Layout, QuorumProxy, Shape, loopback};
-use crate::links::{Links, TrafficKind};
+use crate::faults::{self, Faults};
+use crate::layout::{self, ControllerElection, Layout, Shape};
+use crate::links::Links;
 use crate::ports::Ports;
 use crate::process::ProcessEvent;
 use crate::state::Observation;
 use crate::supervisor::{GRACE, Supervisor};
 use crate::view::{self, Action, Live, TerminalEvent};
-use crate::{ClusterError, status};
+use crate::{ClusterError, proxies, status};
 
 /// The default number of nodes.
 const NODES: u16 = 3;
@@ -48,7 +47,12 @@ pub fn run(
     err: &mut dyn Write,
 ) -> Result<(), ClusterError> {
     match &arguments.order {
-        Some(order) => give(order, out),
+        Some(Orders::Fault { fault, dir }) => {
+            let missing =
+                || ClusterError::Refused("add --dir DIR, the directory of the running cluster".to_owned());
+            printed(writeln!(out, "{}", faults::give(fault, dir.as_deref().ok_or_else(missing)?)?))
+        }
+        Some(Orders::Other(order)) => give(order, out),
         None => block_on(start(&arguments.run, program, out, err)),
     }
 }
@@ -185,43 +189,23 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
     Ok(layout)
 }
 
-/// Opens the proxies between nodes. Dropping the result closes them.
-pub(crate) async fn open_proxies(
-    layout: &Layout,
-    links: &Links,
-    ports: &mut Ports,
-) -> Result<JoinSet<()>, ClusterError> {
-    let mut ways = Vec::new();
-    let mut route =
-        |port, from, to, behind, talk| ways.push((port, Route { from, to, target: loopback(behind), talk }));
-    for QuorumProxy { from, to, port } in layout.quorum_doors.iter().copied() {
-        let Some(behind) = layout.node(to).and_then(|node| node.controller) else { continue };
-        route(port, Sender::Node(from), to, behind, TrafficKind::Quorum);
-    }
-    for EnsembleProxy { from, to, ports } in layout.ensemble_doors.iter().copied() {
-        let Some(behind) = layout.node(to).and_then(|node| node.coordination) else { continue };
-        route(ports.client, Sender::Node(from), to, behind.client, TrafficKind::Sessions);
-        route(ports.learners, Sender::Node(from), to, behind.learners, TrafficKind::Ensemble);
-        route(ports.election, Sender::Node(from), to, behind.election, TrafficKind::Ensemble);
-    }
-    for node in &layout.nodes {
-        if let Some(ports) = node.broker.filter(|ports| ports.told != ports.internal) {
-            route(ports.told, Sender::ClientId, node.id, ports.internal, TrafficKind::Brokers);
+/// A node's overrides. With `--faults`, a broker advertises its proxy.
+fn properties(
+    arguments: &RunArguments,
+    node: &layout::NodePlan,
+) -> Result<Vec<(String, String)>, ClusterError> {
+    let mut all = arguments.properties.clone();
+    if let Some(ports) = node.broker.filter(|_| arguments.faults) {
+        if let Some((key, _)) =
+            all.iter().find(|(key, _)| key == "listeners" || key == "advertised.listeners")
+        {
+            return Err(ClusterError::Refused(format!(
+                "--override {key} would lead clients past the proxies of --faults: remove one of the two"
+            )));
         }
+        all.push(("advertised.listeners".to_owned(), layout::broker_listeners(ports.client, ports.told)));
     }
-    let mut proxies = JoinSet::new();
-    for (port, way) in ways {
-        let listener = TcpListener::bind(loopback(port)).await.map_err(|error| {
-            ClusterError::Refused(format!(
-                "cannot listen on 127.0.0.1:{port}, the proxy for node {}: {error}. Stop the process that uses the \
-                 port, or use another directory.",
-                way.to
-            ))
-        })?;
-        ports.release(port);
-        proxies.spawn(proxy::serve(listener, way, links.clone()));
-    }
-    Ok(proxies)
+    Ok(all)
 }
 
 /// The signals that stop the cluster.
@@ -266,19 +250,31 @@ async fn start(
     let home = ClusterDirectory::open(arguments.dir.as_deref())?;
     let mut ports = Ports::default();
     let layout = lay_out(arguments, &home.path, &mut ports)?;
-    for node in &layout.nodes {
-        layout.prepare(&home.path, node, &arguments.properties)?;
+    let nodes: Vec<i32> = layout.nodes.iter().map(|node| node.id).collect();
+    let messages = arguments.faults.then(|| Messages::new(&nodes));
+    // Where the nodes listen.
+    let mut behind = layout.clone();
+    let client_proxies = match &messages {
+        Some(messages) => Some(proxies::for_clients(&mut behind, messages, &mut ports).await?),
+        None => None,
+    };
+    for (node, public) in behind.nodes.iter().zip(&layout.nodes) {
+        behind.prepare(&home.path, node, &properties(arguments, public)?)?;
     }
     let links = Links::default();
-    let proxies = open_proxies(&layout, &links, &mut ports).await?;
+    let proxies = proxies::between_nodes(&layout, &links, messages.as_ref(), &mut ports).await?;
     let (order, orders) = mpsc::channel(ORDERS_MAX);
-    tokio::spawn(control::serve(control::listen(&home.path)?, order));
+    tokio::spawn(control::serve(
+        control::listen(&home.path)?,
+        order,
+        Faults { messages: messages.clone(), nodes },
+    ));
     let (tell, news) = mpsc::unbounded_channel();
     let mut supervisor =
         Supervisor::new(program.to_owned(), home.path.clone(), layout.clone(), links.clone(), tell);
     let (answering, requested) = watch::channel(BTreeSet::new());
     let (see, seen) = mpsc::channel(1);
-    tokio::spawn(crate::watch::watch(layout.clone(), requested, see));
+    tokio::spawn(crate::watch::watch(behind, requested, see));
     let mut inbox = Inbox { events: news, orders, seen, answering, signals };
     let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));
@@ -289,10 +285,11 @@ async fn start(
     // From here on Ctrl-C is a signal again.
     face.live = None;
     links.heal(|_| true);
+    messages.inspect(Messages::clear);
     let grace = if arguments.dir.is_some() { GRACE } else { GRACE_OF_NOTHING };
     stop(&mut supervisor, &mut inbox, &mut face, grace).await;
     // No process survives, however the run ended.
-    drop((supervisor, proxies));
+    drop((supervisor, proxies, client_proxies));
     drop(home);
     ended
 }

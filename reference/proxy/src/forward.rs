@@ -209,10 +209,11 @@ impl<'a> Pump<'a> {
                 }
                 _ => (Decoded::Unknown, None),
             };
+            let mut checks = lock(&shared.checks);
             if let Decoded::Message(message) = &decoded {
-                lock(&shared.checks).observe(link, dialler, self.direction, message);
+                checks.observe(link, dialler, self.direction, message);
             }
-            (decoded, dialler)
+            (decoded, dialler.filter(|id| checks.is_node(*id)))
         };
         match decoded {
             Decoded::Message(message) if has_rules => {

@@ -308,9 +308,19 @@ impl Messages {
         lock(&self.0.checks).stop_counting();
     }
 
+    /// Turns off all checks, because the nodes call themselves by other ids than their proxies do.
+    pub fn ignore_ids(&self) {
+        lock(&self.0.checks).ignore_ids();
+    }
+
     /// The first few violations of each clause.
     pub fn violations(&self) -> Vec<Violation> {
         lock(&self.0.checks).violations()
+    }
+
+    /// Whether a packet between a ZooKeeper leader and a learner has passed.
+    pub fn has_seen_zab(&self) -> bool {
+        lock(&self.0.checks).has_seen_zab
     }
 
     /// How often each clause has been checked.

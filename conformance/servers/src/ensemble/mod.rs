@@ -115,6 +115,7 @@ impl StartedEnsemble {
     ) -> Result<Nodes, Fault> {
         let reuses = self.starter.launch.file.reuse;
         let former = self.kept.borrow_mut().take();
+        let former = former.filter(|nodes| self.starter.would_start(nodes));
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // A failure here is not the next scenario's fault, so it gets new servers.
             if nodes.repair().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
@@ -129,6 +130,14 @@ impl StartedEnsemble {
 impl Builder for StartedEnsemble {
     fn name(&self) -> String {
         self.starter.launch.name().to_owned()
+    }
+
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

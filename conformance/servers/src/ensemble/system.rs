@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member};
-use highwater_conformance_suite::targets::cluster::{Clock, Links, Pauses};
+use highwater_conformance_suite::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use highwater_conformance_suite::targets::ensemble::{
     CandidateStatus, Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Znode,
 };
@@ -19,6 +19,7 @@ use super::client::{Client, Shared};
 use super::server::{Server, expire};
 use super::version::ProtocolVersion;
 use crate::faults::{Injection, impl_faults};
+use crate::held_messages::Holds;
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 
@@ -37,6 +38,7 @@ pub(crate) struct Ensemble {
     clients: BTreeMap<Name, Client>,
     shared: Shared,
     runtime: Runtime,
+    holds: Option<Holds>,
     nodes: Option<Nodes>,
     /// Whether the servers can be reused for another scenario.
     is_clean: bool,
@@ -56,7 +58,9 @@ impl Ensemble {
     ) -> Result<Self, Fault> {
         let servers = addresses.into_iter().map(|(node, address)| (node, Server::new(address))).collect();
         let (clients, shared) = (BTreeMap::new(), Shared::new(rules));
-        let mut ensemble = Self { servers, clients, shared, runtime, nodes, is_clean: true, kept, settings };
+        let holds = Holds::on(nodes.as_ref(), true);
+        let mut ensemble =
+            Self { servers, clients, shared, runtime, holds, nodes, is_clean: true, kept, settings };
         ensemble.plant()?;
         Ok(ensemble)
     }
@@ -171,6 +175,10 @@ impl System for Ensemble {
         sessions: Sessions;
         candidates: Candidates;
         lines: Lines;
+    }
+
+    fn letters(&mut self) -> Option<&mut dyn HeldMessages> {
+        Some(self.holds.as_mut()?)
     }
 }
 

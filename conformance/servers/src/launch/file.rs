@@ -90,6 +90,8 @@ pub(crate) struct Variable {
 pub(crate) struct List {
     pub(crate) each: String,
     pub(crate) own: Option<String>,
+    #[serde(default)]
+    pub(crate) only_controllers: bool,
     pub(crate) separator: Option<String>,
 }
 

@@ -162,6 +162,16 @@ impl Launch {
         self.file.capabilities.contains(&feature)
     }
 
+    fn advertises(&self) -> bool {
+        self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host")
+    }
+
+    /// Whether links can be cut by proxies, even if namespaces are preferred.
+    pub(crate) fn allows_proxies(&self) -> bool {
+        let is_listed = self.file.cuts.as_ref().is_none_or(|cuts| cuts.contains(&Method::Proxies));
+        is_listed && self.advertises() && self.survives(Injected::Cut) && self.sizes() != [1]
+    }
+
     /// How links are cut here, or why they cannot be.
     pub(crate) fn method(&self) -> Result<Method, String> {
         if !self.survives(Injected::Cut) || self.sizes() == [1] {
@@ -169,10 +179,8 @@ impl Launch {
         }
         let mut obstacles = Vec::new();
         for &method in self.file.cuts.as_deref().unwrap_or(&[Method::Proxies, Method::Namespaces]) {
-            let advertises =
-                self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host");
             obstacles.push(match method {
-                Method::Proxies if advertises => return Ok(method),
+                Method::Proxies if self.advertises() => return Ok(method),
                 Method::Proxies => {
                     "for proxies, let nodes reach each other at {{advertised.PORT}}".to_owned()
                 }

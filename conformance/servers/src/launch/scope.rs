@@ -75,6 +75,8 @@ pub(crate) struct Layout {
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) java_class_option: String,
     pub(crate) format: Format,
+    /// The nodes that are not controllers.
+    pub(crate) brokers_alone: Vec<i32>,
     /// The placeholders that have been filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
@@ -182,7 +184,8 @@ impl<'a> Scope<'a> {
     fn add_list(&self, output: &mut Output, name: &str) -> Result<(), PlaceholderError> {
         let list = &self.launch.file.lists[name];
         let mut separator = "";
-        for (id, _) in self.layout.nodes() {
+        let is_listed = |id: &i32| !list.only_controllers || !self.layout.brokers_alone.contains(id);
+        for id in self.layout.nodes().map(|(id, _)| id).filter(is_listed) {
             let entry = list.own.as_ref().filter(|_| self.who == ProcessRef::Node(id)).unwrap_or(&list.each);
             if !entry.is_empty() {
                 output.literal(separator);
@@ -218,6 +221,8 @@ impl<'a> Scope<'a> {
             "cluster_id" => self.layout.cluster_id.clone(),
             "uuid" => identity(),
             "java_class_option" => self.layout.java_class_option.clone(),
+            "process.roles" if self.layout.brokers_alone.contains(&id()?) => "broker".to_owned(),
+            "process.roles" => "broker,controller".to_owned(),
             "voters.format" => match (self.layout.format, id()?) {
                 (Format::Static, _) => "static",
                 (Format::First, 1) => "standalone",
@@ -266,7 +271,7 @@ impl<'a> Scope<'a> {
     fn unknown(&self) -> String {
         let mut known: BTreeSet<String> = BUILT_IN.map(str::to_owned).into();
         known.retain(|name| name != "key" && name != "value");
-        known.insert("voters.format".to_owned());
+        known.extend(["process.roles", "voters.format"].map(str::to_owned));
         known.extend(self.launch.vars.keys().cloned());
         known.extend(
             self.site().ports.keys().flat_map(|port| [format!("port.{port}"), format!("advertised.{port}")]),

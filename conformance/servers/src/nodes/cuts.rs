@@ -65,7 +65,7 @@ impl Cuts {
                 let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));
                 let by_host = site.proxy_host.as_deref().map(|host| (host, port));
                 // Clients get a proxy even if no node is told of it.
-                let is_client = method == Method::Proxies && name == CLIENT;
+                let is_client = network.is_none() && name == CLIENT;
                 let unlisted =
                     (is_client && by_port.or(by_host).is_none()).then_some((site.host.as_str(), 0));
                 for listen in by_port.into_iter().chain(by_host).chain(unlisted) {

@@ -44,6 +44,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) java_class_option: String,
     /// Whether the voters can change.
     pub(crate) is_dynamic: bool,
+    /// The nodes that are not controllers.
+    pub(crate) brokers_alone: Vec<i32>,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -78,6 +80,9 @@ impl Nodes {
     pub(crate) fn prepare(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
+        if !launch.uses("id") || launch.uses("index") {
+            nodes.messages().inspect(Messages::ignore_ids);
+        }
         for service in launch.services() {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
@@ -98,6 +103,7 @@ impl Nodes {
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
+        layout.brokers_alone = plan.brokers_alone.clone();
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -164,6 +170,7 @@ impl Nodes {
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
             let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
+            let controller = controller.filter(|_| !self.brokers_alone().contains(&id));
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });
         places.collect()
@@ -194,6 +201,11 @@ impl Nodes {
     /// Whether the nodes have these ids and settings.
     pub(crate) fn are(&self, ids: &[i32], settings: &BTreeMap<String, String>) -> bool {
         self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
+    }
+
+    /// The nodes that are not controllers.
+    pub(crate) fn brokers_alone(&self) -> &[i32] {
+        &self.layout.brokers_alone
     }
 
     /// The prefix of the suite's topic names.

@@ -50,11 +50,14 @@ pub fn run(
     if plan.parts.is_empty() {
         return Ok(explored);
     }
-    let can = target.builder()?.capabilities();
+    let first = target.builder()?;
+    let can = first.capabilities();
+    let searched = &can - &first.capabilities_on_request();
+    drop(first);
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner = Runner { target, plan, options, observer, can, is_live, is_simulated, is_dynamic };
+    let runner = Runner { target, plan, options, observer, can, searched, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -96,6 +99,8 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     can: BTreeSet<Capability>,
+    /// The capabilities that the search uses.
+    searched: BTreeSet<Capability>,
     /// Whether the target supports only the live level.
     is_live: bool,
     /// Whether its live groups run in simulated time.
@@ -165,7 +170,7 @@ impl Runner<'_> {
         } else if kind.about == ScenarioKind::Quorum && !kind.is_dynamic && self.is_live {
             Ok(super::quorum::live::heads())
         } else {
-            kind.domain().heads(&self.can).map_err(Capability::word)
+            kind.domain().heads(&self.searched).map_err(Capability::word)
         }
     }
 
@@ -176,7 +181,7 @@ impl Runner<'_> {
             LIVE_RUNS
         } else if !is_default || about == ScenarioKind::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
-        } else if self.can.contains(&Capability::LateMessages) {
+        } else if self.searched.contains(&Capability::LateMessages) {
             EXTERNAL_SIMULATED_RUNS
         } else {
             EXTERNAL_RUNS

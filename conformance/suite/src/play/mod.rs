@@ -299,6 +299,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
+    builder.request(&needs(scenario));
     let pre_vote = uses_pre_vote(scenario, &capabilities);
     let mut setup = Setup {
         quorum: scenario.quorum.clone(),

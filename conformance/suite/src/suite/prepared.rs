@@ -64,6 +64,14 @@ impl Builder for Prepared {
         self.builder.capabilities()
     }
 
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.builder.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.builder.request(needs);
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         self.prepare(setup)?;
         self.builder.build(setup)

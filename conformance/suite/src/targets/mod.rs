@@ -136,6 +136,15 @@ pub trait Builder {
     /// What its systems can do.
     fn capabilities(&self) -> BTreeSet<Capability>;
 
+    /// Those of its capabilities that cost a system of its own, such as new processes behind proxies. A system has them
+    /// only on [`request`](Self::request), and the random search does without them.
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        BTreeSet::new()
+    }
+
+    /// Tells it what the scenario needs for which the next system is built.
+    fn request(&mut self, _needs: &BTreeSet<Capability>) {}
+
     /// Builds a fresh system.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use crate::layout::{self, Layout, NodePlan, Shape, loopback};
 use crate::links::Links;
 use crate::ports::Ports;
 use crate::process::ProcessEvent;
-use crate::run::open_proxies;
+use crate::proxies;
 use crate::state::ProcessState;
 use crate::supervisor::Supervisor;
 
@@ -68,7 +68,7 @@ impl Stage {
             layout.prepare(&directory, node, &properties)?;
         }
         let links = Links::default();
-        let proxies = open_proxies(&layout, &links, &mut ports).await?;
+        let proxies = proxies::between_nodes(&layout, &links, None, &mut ports).await?;
         let (tell, news) = mpsc::unbounded_channel();
         let mut supervisor =
             Supervisor::new(program.to_owned(), directory.clone(), layout.clone(), links.clone(), tell);

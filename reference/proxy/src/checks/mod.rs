@@ -231,6 +231,7 @@ impl Passing<'_> {
 
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
+    pub(crate) has_seen_zab: bool,
     findings: Findings,
     kraft: kraft::Quorum,
     partitions: partitions::Leaders,
@@ -252,6 +253,7 @@ impl Checks {
         direction: Direction,
         message: &Arc<Message>,
     ) {
+        self.has_seen_zab |= matches!(message.kind, Kind::Packet(_));
         let findings = &mut self.findings;
         let is_vote = message.kind == Kind::Api(ApiKey::Vote.key());
         let is_node = |id: &i32| findings.nodes.contains(id);
@@ -271,6 +273,15 @@ impl Checks {
             }
             _ => {}
         }
+    }
+
+    /// Whether a message that names this id means one of the nodes.
+    pub(crate) fn is_node(&self, id: i32) -> bool {
+        self.findings.nodes.contains(&id)
+    }
+
+    pub(crate) fn ignore_ids(&mut self) {
+        self.findings.nodes.clear();
     }
 
     /// Notes that the rest of a connection passes unread.

@@ -87,17 +87,6 @@ impl Rule {
         [self.from, self.to].into_iter().filter_map(id).collect()
     }
 
-    /// Whether it can match a message that a client sends or receives.
-    pub fn reaches_clients(&self) -> bool {
-        let dialler = match self.side {
-            Some(Side::Request) => vec![self.from],
-            Some(Side::Response) => vec![self.to],
-            None if self.kinds.is_empty() || self.kinds.contains(&Kind::Event) => vec![self.from, self.to],
-            None => Vec::new(),
-        };
-        dialler.into_iter().any(|peers| peers.is_none_or(|peers| peers == Peers::Clients))
-    }
-
     /// Whether it matches a message. A peer that is not known yet passes.
     pub(crate) fn matches(&self, message: &Message, from: Option<Peer>, to: Option<Peer>) -> bool {
         let fits =

@@ -65,7 +65,7 @@ impl Domain for Clusters {
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         let mut rng = Rng::with_seed(job.seed);
         let moves = job.extend.moves(&mut rng);
-        let can = builder.capabilities();
+        let can = &builder.capabilities() - &builder.capabilities_on_request();
         let assumptions = Assumptions::new(!can.contains(&Capability::LateMessages));
         let mut schedule = Schedule {
             job,

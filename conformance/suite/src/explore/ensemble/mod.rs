@@ -78,7 +78,8 @@ impl Domain for Ensembles {
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
-            let mut generator = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
+            let can = &builder.capabilities() - &builder.capabilities_on_request();
+            let mut generator = StepGenerator::new(&job.head, can, job.seed);
             for _ in 0..job.extend.moves(&mut generator.rng) {
                 generator.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }
