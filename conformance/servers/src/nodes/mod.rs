@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
+use highwater_proxy::Messages;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
@@ -43,6 +44,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) java_class_option: String,
     /// Whether the voters can change.
     pub(crate) is_dynamic: bool,
+    /// The nodes that are not controllers.
+    pub(crate) brokers_alone: Vec<i32>,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -77,6 +80,9 @@ impl Nodes {
     pub(crate) fn prepare(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
+        if !launch.uses("id") || launch.uses("index") {
+            nodes.messages().inspect(Messages::ignore_ids);
+        }
         for service in launch.services() {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
@@ -97,6 +103,7 @@ impl Nodes {
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
+        layout.brokers_alone = plan.brokers_alone.clone();
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -163,6 +170,7 @@ impl Nodes {
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
             let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
+            let controller = controller.filter(|_| !self.brokers_alone().contains(&id));
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });
         places.collect()
@@ -195,6 +203,11 @@ impl Nodes {
         self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
     }
 
+    /// The nodes that are not controllers.
+    pub(crate) fn brokers_alone(&self) -> &[i32] {
+        &self.layout.brokers_alone
+    }
+
     /// The prefix of the suite's topic names.
     pub(crate) fn topic_prefix(&self) -> &str {
         &self.launch.file.topic_prefix
@@ -213,6 +226,22 @@ impl Nodes {
     /// Whether links can be cut.
     pub(crate) fn is_linked(&self) -> bool {
         self.cuts.is_some()
+    }
+
+    /// The messages that pass the proxies, if links are cut by proxies.
+    pub(crate) fn messages(&self) -> Option<Messages> {
+        self.cuts.as_ref().filter(|cuts| cuts.network.is_none()).map(|cuts| cuts.messages.clone())
+    }
+
+    /// Like [`Self::places`], but with the proxies in front of the client ports, if there are any. Rules on
+    /// [`Self::messages`] reach the clients that connect there.
+    pub(crate) fn proxied_places(&self) -> BTreeMap<i32, Place> {
+        let mut places = self.places();
+        for (id, proxy) in self.cuts.iter().flat_map(|cuts| &cuts.client_proxies) {
+            let (host, broker) = (proxy.ip().to_string(), proxy.port());
+            places.insert(*id, Place { host, broker, controller: None, election: None });
+        }
+        places
     }
 
     /// # Errors
@@ -308,6 +337,7 @@ impl Nodes {
         let instance = self.instance(ProcessRef::Node(id));
         instance.run("wipe", self.launch.node.wipe.as_ref())?;
         instance.prepare()?;
+        self.messages().inspect(|messages| messages.wiped(id));
         self.start(id)
     }
 
@@ -359,6 +389,7 @@ impl Nodes {
 
     /// Undoes all faults, so that all nodes are running and connected.
     pub(crate) fn repair(&mut self) -> Result<(), Fault> {
+        self.messages().inspect(Messages::discard_all);
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;
         }
