@@ -56,7 +56,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     if arguments.on.target.is_none() && !others.is_empty() {
         return show(arguments, others);
     }
-    let mut target = targets::open(&arguments.on)?;
+    let mut target = targets::open(&arguments.on)?.with_threads(arguments.threads.map(usize::from));
     // Only the user knows whether copies of an adapter can run side by side.
     if let Some(copies) = arguments.copies {
         if !target.name.starts_with("exec:") {
@@ -311,6 +311,11 @@ impl Observer for Watch {
 
     fn progress(&self, line: &str) {
         self.status.update(self.began.elapsed(), format!("{}  {line}", self.label));
+    }
+
+    fn note(&self, text: &str) {
+        self.status.clear();
+        output::complain(text);
     }
 
     fn goes_on(&self) -> bool {

@@ -76,7 +76,6 @@ fn falls(flaw: &str, cases: &[&str]) {
         let verdict = played(case, &mut flawed);
         assert!(matches!(verdict, Verdict::Fail(_)), "{case} with {flaw}: {verdict:?}");
     }
-    // Only one network can exist at a time.
     drop(flawed);
     let mut sound = service();
     for case in cases {

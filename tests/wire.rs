@@ -87,20 +87,13 @@ fn follower_that_is_not_heard_leaves_the_isr_until_healed() {
     plays::follower_that_is_not_heard_leaves_the_isr_until_healed(&mut reference);
 }
 
-/// All cases take at most 5 minutes on an idle machine, so exceeding this means a hang.
+/// All cases take about a minute on an idle machine, so exceeding this means a hang.
 const WITHIN: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 
 #[test]
 #[ignore = "takes minutes and needs root: .ci/wire-cases"]
 fn reference_does_as_the_cases_say() {
-    let mut reference = reference();
-    assert_eq!(reference.unlinked(), None, "links cannot be cut; `.ci/wire-cases` sees to it");
-    plays::cases::hold(
-        &mut reference,
-        highwater_conformance_suite::scenario::ScenarioKind::Cluster,
-        "",
-        WITHIN,
-    );
+    plays::cases::hold(&Product::Reference { program: env!("CARGO_BIN_EXE_highwater").into() }, "", WITHIN);
 }
 
 #[test]

@@ -158,7 +158,7 @@ pub(crate) struct ConformanceArguments {
     /// A file of known failures, one `CASE-ID reason` per line. A listed case that passes fails the run
     #[arg(long, value_name = "FILE")]
     pub(crate) expected_failures: Option<PathBuf>,
-    /// Schedules to play in parallel, if the target supports it; all cores by default
+    /// Schedules to play in parallel, if the target supports it; by default all cores, or as many clusters as fit
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
     /// Run up to N copies of an exec: adapter at once, one per thread. They must not share ports or files

@@ -143,7 +143,7 @@ impl Files {
         }
         match (&self.svg, shortest.and_then(|case| case.story.as_ref())) {
             (Some(sink), Some(story)) => sink.write(&svg::render(story, &Frame::default())),
-            (Some(sink), None) => sink.leave("no failure was replayed, so there is nothing to draw"),
+            (Some(sink), None) => sink.leave("no failure was recorded, so there is nothing to draw"),
             (None, _) => Ok(()),
         }
     }

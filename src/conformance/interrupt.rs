@@ -84,6 +84,10 @@ impl Observer for Collector {
         self.watch.progress(line);
     }
 
+    fn note(&self, text: &str) {
+        self.watch.note(text);
+    }
+
     fn goes_on(&self) -> bool {
         self.watch.goes_on()
     }

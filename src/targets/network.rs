@@ -106,7 +106,7 @@ fn launched(request: &TargetRequest<'_>, launch: Launch) -> Result<Target, Strin
         }
         Ok(builder)
     };
-    Ok(Target::new(request.name, 1, make).flawed(request.flaw))
+    Ok(Target::of_processes(request.name, make).flawed(request.flaw))
 }
 
 fn ensemble(launch: &Arc<Launch>, flaw: Option<&str>) -> Result<StartedEnsemble, String> {

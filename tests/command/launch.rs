@@ -131,6 +131,42 @@ fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
 }
 
+/// Plays two cases on a lone broker with these lines added to its `setup`, and returns the output and the most
+/// clusters that existed at once.
+fn two_cases(head: &str, setup: &str, data: &str) -> (String, usize) {
+    let counted = format!("setup = '''\nls $TMPDIR | grep -c hw-nodes >> counts\n{setup}\n");
+    let text = REFERENCE.replace("setup = '''\n", &counted).replace("log.dirs={{data}}", data);
+    let (home, target) = write(format!("nodes = 1\n{head}\n{text}"));
+    let mut suite = command(&["conformance", "--target", &target, "--threads", "2", "RQ-07", "RQ-14"]);
+    let output = text_of(suite.env("TMPDIR", scratch("tmp")));
+    contains(&output, &["2 pass: holds"]);
+    let counts = fs::read_to_string(home.join("counts")).expect("the counts");
+    (output, counts.lines().map(|count| count.parse().expect("a number")).max().expect("a cluster"))
+}
+
+fn text_of(command: &mut std::process::Command) -> String {
+    text(&command.output().expect("it runs"))
+}
+
+#[test]
+fn clusters_run_at_once_unless_they_would_share_something() {
+    let own = "log.dirs={{data}}";
+    let (output, most) = two_cases("", "", own);
+    assert!(most == 2 && !output.contains("at a time"), "{most}: {output}");
+    assert_eq!(two_cases("at_once = 1", "", own).1, 1);
+
+    let (output, most) = two_cases("", "rm -rf fixed", "log.dirs={{here}}/fixed");
+    contains(&output, &["one cluster at a time: n1 writes to", "/fixed/", "set at_once"]);
+    assert_eq!(most, 1);
+
+    // A name that only one cluster can have, as of a container.
+    let named = "if [ -e name ]; then echo the name is taken; exit 1; fi; ln -sfn {{dir}} name";
+    contains(
+        &two_cases("", named, own).0,
+        &["one cluster at a time: beside another cluster, n1 failed in `setup`"],
+    );
+}
+
 /// A `highwater launch` process and its responses.
 struct Launcher(Child, BufReader<ChildStdout>);
 

@@ -7,16 +7,16 @@ use highwater_client::{ClientError, ClusterConfig, Connection};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
-use highwater_wire::Str;
+use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::describe_quorum::response::Node;
-use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
+use crate::features::Features;
 use crate::launch::file::Feature;
 use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::system::{Cluster, ReusableNodes, runtime};
-use crate::wire::{Wire, connection_config, describe_quorum};
+use crate::wire::{Listener, Wire, connection_config, describe_quorum};
 use crate::{Launch, Place, Product};
 
 /// The timeout for the warm-up record while classes are being recorded.
@@ -54,12 +54,22 @@ impl Started {
     }
 
     /// Starts the cluster for the first scenario now, so that a product that does not start gives one error
-    /// instead of one per scenario.
+    /// instead of one per scenario. From then on, the capabilities follow the features that its brokers report.
     ///
     /// # Errors
     /// The cause, the node's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
-        drop(self.afresh(&self.starter.launch.usual_ids(), &BTreeMap::new())?);
+        let launch = &self.starter.launch;
+        let mut cluster = self.afresh(&launch.usual_ids(), &BTreeMap::new())?;
+        let reported = cluster.now(async |wire| {
+            Features::of(&wire.connect(Member(1), Listener::Broker).await.ok()?).await.ok()
+        });
+        // Brokers before 0.10 have no ApiVersions. For those the launch file decides.
+        launch.features.get_or_init(|| reported.unwrap_or_default());
+        drop(cluster);
+        if let Some((nodes, _)) = &*self.kept.borrow() {
+            launch.footprint.get_or_init(|| nodes.footprint());
+        }
         Ok(self)
     }
 
@@ -134,12 +144,16 @@ impl Builder for Started {
         all
     }
 
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.starter.at_once(asked, || drop(self.kept.take()))
+    }
+
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
-        // Two clusters at once would need the same addresses.
+        // Two clusters at once may not be possible.
         self.kept.borrow_mut().take();
         let plan = Plan { is_dynamic: true, ..self.starter.plan(&ids, &config) };
         let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, ReusableNodes::default()))?;
@@ -208,14 +222,7 @@ async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> 
             listeners.find(|listener| listener.host == broker.host).map(|listener| listener.port);
         (broker.node_id, Place { host: broker.host.to_string(), broker: port, controller, election: None })
     });
-    let request = ApiVersionsRequest {
-        client_software_name: Str::from_static("highwater"),
-        client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-    };
-    let features = connection.ask(&request).await?.finalized_features;
-    let has_eligible_leaders = features
-        .iter()
-        .any(|feature| feature.name == "eligible.leader.replicas.version" && feature.max_version_level > 0);
+    let has_eligible_leaders = Features::of(&connection).await?.eligible_leaders == Some(true);
     Ok((brokers.collect(), has_eligible_leaders))
 }
 

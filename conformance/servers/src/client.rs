@@ -126,18 +126,9 @@ impl Wire {
         let mut held: Option<(Member, Connection)> = None;
         for value in values {
             loop {
-                let leader = match to {
-                    Some(node) => Ok(node),
-                    None => {
-                        before(deadline, self.leader(topic), "no node named a leader").await.map(|it| it.0)
-                    }
-                };
-                let node = match leader {
-                    Ok(node) => node,
-                    Err(fault) => {
-                        pause_after(fault, deadline).await?;
-                        continue;
-                    }
+                let node = match to {
+                    Some(node) => node,
+                    None => until(deadline, async || self.leader(topic).await).await.map_err(leaderless)?.0,
                 };
                 let (address, left) =
                     (self.address(node)?, deadline.saturating_duration_since(Instant::now()));
@@ -150,10 +141,13 @@ impl Wire {
                     send(&held.insert((node, connection)).1, topic, acks, &draft, left).await
                 };
                 match sent.await {
-                    Ok(written) => break offsets.extend(written),
+                    Ok(written) => break offsets.extend(written.map(|base| base + u64::from(padding))),
                     // Nothing was sent, so trying again cannot duplicate the record.
                     Err(error @ (ClientError::Unreachable { .. } | ClientError::Unsent { .. })) => {
-                        pause_after(Fault::Refused(error.to_string()), deadline).await?;
+                        tokio::time::sleep(LOOK).await;
+                        if Instant::now() >= deadline {
+                            return Err(leaderless(Fault::Refused(error.to_string())));
+                        }
                     }
                     Err(error) => return Err(failed(acks, error)),
                 }
@@ -168,13 +162,7 @@ impl Wire {
         topic: &str,
         within: Duration,
     ) -> Result<Vec<(u64, Value)>, Fault> {
-        let deadline = Instant::now() + within;
-        let records = loop {
-            match before(deadline, self.read(topic), "no response arrived").await {
-                Ok(records) => break records,
-                Err(fault) => pause_after(fault, deadline).await?,
-            }
-        };
+        let records = until(Instant::now() + within, async || self.read(topic).await).await?;
         Ok(records.into_iter().map(|record| (record.offset.unsigned_abs(), record.value)).collect())
     }
 
@@ -245,24 +233,28 @@ fn refusal(node: Member, code: Option<i16>) -> Fault {
     Fault::Refused(format!("{node} says {error}"))
 }
 
-/// Returns the attempt's result if it completes before the deadline, and otherwise a refusal.
-async fn before<T>(
-    deadline: Instant,
-    attempt: impl Future<Output = Result<T, Fault>>,
-    missed: &str,
-) -> Result<T, Fault> {
-    let result = tokio::time::timeout_at(deadline.into(), attempt).await;
-    result.unwrap_or_else(|_| Err(Fault::Refused(format!("{missed} in time"))))
+/// Repeats an attempt while it is refused. At the deadline, the error is the last refusal.
+async fn until<T>(deadline: Instant, mut attempt: impl AsyncFnMut() -> Result<T, Fault>) -> Result<T, Fault> {
+    let mut last = "no response arrived in time".to_owned();
+    loop {
+        match tokio::time::timeout_at(deadline.into(), attempt()).await {
+            Ok(Err(Fault::Refused(why))) => last = why,
+            Ok(done) => return done,
+            Err(_) => return Err(Fault::Refused(last)),
+        }
+        tokio::time::sleep(LOOK).await;
+        if Instant::now() >= deadline {
+            return Err(Fault::Refused(last));
+        }
+    }
 }
 
-/// Waits for the next attempt after a refusal. Fails after any other fault, or once the deadline has passed.
-async fn pause_after(fault: Fault, deadline: Instant) -> Result<(), Fault> {
-    let Fault::Refused(why) = fault else { return Err(fault) };
-    if Instant::now() >= deadline {
-        return Err(Fault::Refused(format!("LEADER_NOT_AVAILABLE: {why}")));
+/// Names the error that a producer reports if it found no leader to send to.
+fn leaderless(fault: Fault) -> Fault {
+    match fault {
+        Fault::Refused(why) => Fault::Refused(format!("LEADER_NOT_AVAILABLE: {why}")),
+        fault => fault,
     }
-    tokio::time::sleep(LOOK).await;
-    Ok(())
 }
 
 /// The wall-clock time, in milliseconds since 1970.
@@ -341,6 +333,18 @@ mod tests {
         let deposed = || refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(failed(Acks::All, deposed()), Fault::InDoubt("NOT_LEADER_OR_FOLLOWER".to_owned()));
         assert_eq!(failed(Acks::Leader, deposed()), Fault::Refused("NOT_LEADER_OR_FOLLOWER".to_owned()));
+    }
+
+    #[test]
+    fn last_refusal_is_reported_when_the_time_is_up() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let mut refusals = vec![Fault::Refused("n1 says CORRUPT_MESSAGE".to_owned())];
+        let attempt = async || match refusals.pop() {
+            Some(refusal) => Err::<(), _>(refusal),
+            None => std::future::pending().await,
+        };
+        let ended = runtime.block_on(until(Instant::now(), attempt));
+        assert_eq!(ended, Err(Fault::Refused("n1 says CORRUPT_MESSAGE".to_owned())));
     }
 
     #[test]

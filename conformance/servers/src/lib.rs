@@ -47,11 +47,13 @@
 mod adapted;
 mod admin;
 mod application;
+mod at_once;
 mod build;
 mod client;
 mod compat;
 mod ensemble;
 mod faults;
+mod features;
 mod launch;
 mod nodes;
 mod offers;

@@ -177,7 +177,8 @@ impl Wire {
             }
             tokio::time::sleep(LOOK).await;
         }
-        lacks(true, &format!("the broker's followers do not respond for \"{of}\""))
+        let why = self.errors.remove(&node).map(|why| format!(": {node} {why}")).unwrap_or_default();
+        lacks(true, &format!("the broker's followers do not respond for \"{of}\"{why}"))
     }
 }
 

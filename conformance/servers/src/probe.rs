@@ -31,7 +31,7 @@ use highwater_wire::messages::{
     AlterPartitionRequest, BeginQuorumEpochRequest, DeleteRecordsRequest, EndQuorumEpochRequest,
     FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, VoteRequest,
 };
-use highwater_wire::{ApiRequest, ErrorCode, Str};
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str};
 
 use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
@@ -340,6 +340,7 @@ impl Wire {
         topic: Option<&str>,
         parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
+        self.errors.remove(&node);
         if let ProbeParameter::BrokerEpoch(member) = parameter {
             let id = NodeId(self.broker_id(*member)?);
             return Ok(self.image(node).await?.broker(id).map(|broker| broker.epoch));
@@ -372,7 +373,8 @@ impl Wire {
     /// An end of a node's own replica, if it reports one.
     async fn offset(&mut self, node: Member, topic: &str, edge: i64) -> Result<Option<i64>, Fault> {
         let found = self.list_offsets(node, topic, ANY_REPLICA, edge, -1).await?;
-        Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
+        let is_success = self.is_success(node, ApiKey::ListOffsets, found.as_ref().map(|it| it.error_code));
+        Ok(found.filter(|_| is_success).map(|found| found.offset))
     }
 
     async fn landmark_of_quorum(
@@ -397,7 +399,8 @@ impl Wire {
         let Some(mut at) = self.offset(node, topic, EARLIEST).await? else { return Ok(None) };
         loop {
             let part = self.fetch(node, topic, at, FETCH_BYTES, "suite", FETCH_WAIT_MS).await?;
-            let Some(part) = part.filter(|part| part.error_code == 0) else { return Ok(None) };
+            let is_success = self.is_success(node, ApiKey::Fetch, part.as_ref().map(|part| part.error_code));
+            let Some(part) = part.filter(|_| is_success) else { return Ok(None) };
             let (found, end) = records(&part.records.unwrap_or_default())?;
             if let Some(found) = found.into_iter().find(|found| found.value == value) {
                 return Ok(Some(found));

@@ -8,12 +8,9 @@ use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 
 use crate::Launch;
-use crate::ensemble::{runtime, wait_for_leader};
 use crate::faults::Injection;
 use crate::nodes::Nodes;
-use crate::ready::wait_for_brokers;
 use crate::starter::Starter;
-use crate::wire::Wire;
 
 type Settings = BTreeMap<String, String>;
 
@@ -44,13 +41,8 @@ impl Running {
     /// The cause, the node's last log lines, and the fix.
     pub fn start(launch: Launch, count: Option<u8>, settings: Settings) -> Result<Self, Fault> {
         let (starter, ids, settings) = planned(launch, count, settings)?;
-        let runtime = runtime()?;
         let nodes = starter.start(&ids, &settings, |mut nodes| {
-            if starter.launch.is_ensemble() {
-                wait_for_leader(&runtime, &mut nodes)?;
-            } else {
-                wait_for_brokers(&runtime, &mut Wire::new(&nodes.places()), &mut nodes)?;
-            }
+            starter.wait_until_ready(&mut nodes)?;
             nodes.is_used = true;
             Ok(nodes)
         })?;

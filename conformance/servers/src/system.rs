@@ -44,7 +44,11 @@ pub(crate) struct Cluster {
 }
 
 pub(crate) fn runtime(builder: &mut Builder) -> Result<Runtime, Fault> {
-    builder.enable_all().build().map_err(|error| Fault::Broken(format!("no runtime: {error}")))
+    builder
+        .max_blocking_threads(4)
+        .enable_all()
+        .build()
+        .map_err(|error| Fault::Broken(format!("no runtime: {error}")))
 }
 
 impl Cluster {
@@ -229,6 +233,10 @@ impl Partitions for Cluster {
     fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
         let topic = self.real(topic);
         self.of_node(node, async |wire| wire.replica(node, &topic).await)
+    }
+
+    fn last_error(&mut self, node: Member) -> Option<String> {
+        self.wire.errors.remove(&node)
     }
 
     fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault> {

@@ -37,6 +37,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str};
 
 use crate::Place;
+use crate::client::name;
 use crate::compat::{AllVersions, Dialect, LeaderCount};
 use crate::settings::ClientSettings;
 
@@ -95,6 +96,8 @@ pub(crate) struct Wire {
     pub(crate) is_disturbed: bool,
     /// The suffix of the scenario's group names.
     pub(crate) group_suffix: u32,
+    /// Why the last look at a node's partition or replica gave no value.
+    pub(crate) errors: BTreeMap<Member, String>,
 }
 
 /// A connection config with this timeout.
@@ -308,7 +311,11 @@ impl Wire {
             let answer = match self.ask(node, &request).await {
                 Ok(answer) => answer,
                 Err(NoResponse::Fault(fault)) => return Err(fault),
-                Err(NoResponse::Asking(_)) => return Ok(None),
+                Err(NoResponse::Asking(error)) => {
+                    self.errors
+                        .insert(node, format!("does not respond to DescribeTopicPartitions ({error})"));
+                    return Ok(None);
+                }
             };
             let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
             if let Some(found) = partitions.find(|found| found.partition_index == 0) {
@@ -325,7 +332,10 @@ impl Wire {
         node: Member,
         topic: &str,
     ) -> Result<Option<MetadataResponsePartition>, Fault> {
-        let Some(answer) = if_any(self.metadata(node, Some(topic)).await)? else { return Ok(None) };
+        self.errors.remove(&node);
+        let answer = self.metadata(node, Some(topic)).await;
+        let Some(answer) = self.if_answered(node, ApiKey::Metadata, answer)? else { return Ok(None) };
+        self.is_success(node, ApiKey::Metadata, answer.topics.first().map(|topic| topic.error_code));
         let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
         Ok(partitions.find(|found| found.partition_index == 0))
     }
@@ -375,14 +385,54 @@ impl Wire {
     /// The log end and high watermark of a node's own replica.
     pub(crate) async fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
         // Read the log end last, so that it is never below the high watermark read before it.
-        let Some(fetched) = if_any(self.fetch(node, topic, 0, 1, "suite", 0).await)? else { return Ok(None) };
+        self.errors.remove(&node);
+        let mut fetched = self.fetch(node, topic, 0, 1, "suite", 0).await;
+        // The first records have been deleted.
+        if matches!(&fetched, Ok(Some(it)) if ErrorCode(it.error_code) == ErrorCode::OFFSET_OUT_OF_RANGE)
+            && let Ok(Some(start)) = self.list_offsets(node, topic, ANY_REPLICA, EARLIEST, -1).await
+            && start.error_code == 0
+        {
+            fetched = self.fetch(node, topic, start.offset, 1, "suite", 0).await;
+        }
+        let Some(fetched) = self.if_answered(node, ApiKey::Fetch, fetched)? else { return Ok(None) };
         let end = self.list_offsets(node, topic, ANY_REPLICA, LATEST, -1).await;
-        let Some(end) = if_any(end)? else { return Ok(None) };
-        let known = |code: i16, offset: i64| (code == 0).then(|| u64::try_from(offset).ok()).flatten();
+        let Some(end) = self.if_answered(node, ApiKey::ListOffsets, end)? else { return Ok(None) };
+        let mut known = |api, found: Option<(i16, i64)>| {
+            let is_success = self.is_success(node, api, found.map(|(code, _)| code));
+            found.filter(|_| is_success).and_then(|(_, offset)| u64::try_from(offset).ok())
+        };
         Ok(Some(ReplicaView {
-            log_end: end.and_then(|end| known(end.error_code, end.offset)),
-            high_watermark: fetched.and_then(|fetched| known(fetched.error_code, fetched.high_watermark)),
+            high_watermark: known(ApiKey::Fetch, fetched.map(|it| (it.error_code, it.high_watermark))),
+            log_end: known(ApiKey::ListOffsets, end.map(|it| (it.error_code, it.offset))),
         }))
+    }
+
+    /// Like [`if_any`], but keeps the cause in `errors`.
+    fn if_answered<T>(
+        &mut self,
+        node: Member,
+        api: ApiKey,
+        response: Result<T, NoResponse>,
+    ) -> Result<Option<T>, Fault> {
+        if let Err(why) = &response {
+            self.errors.insert(node, format!("does not respond to {} ({why})", api.name()));
+        }
+        if_any(response)
+    }
+
+    /// Whether a partition's error code means success, and otherwise adds it to `errors`. `None` stands for a
+    /// response that omits the partition.
+    pub(crate) fn is_success(&mut self, node: Member, api: ApiKey, code: Option<i16>) -> bool {
+        let error = match code {
+            Some(0) => return true,
+            Some(code) => format!("responds to {} with {}", api.name(), name(ErrorCode(code))),
+            None => format!("omits the partition from its response to {}", api.name()),
+        };
+        let errors = self.errors.entry(node).or_default();
+        if !errors.contains(&error) {
+            errors.extend([if errors.is_empty() { "" } else { ", and " }, &error]);
+        }
+        false
     }
 
     /// Looks up an offset of partition 0 on a node.
@@ -434,6 +484,9 @@ impl Wire {
             ..Default::default()
         };
         let answer = self.ask_in(node, &request, FETCH_BY_NAME, None).await?;
+        if answer.error_code != 0 {
+            return Ok(Some(Fetched { error_code: answer.error_code, ..Default::default() }));
+        }
         Ok(answer.responses.into_iter().flat_map(|topic| topic.partitions).next())
     }
 

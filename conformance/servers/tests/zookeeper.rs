@@ -10,8 +10,7 @@ mod cases;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_conformance_servers::{Product, StartedEnsemble};
-use highwater_conformance_suite::scenario::ScenarioKind;
+use highwater_conformance_servers::Product;
 
 /// All cases together take minutes. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(20 * 60);
@@ -23,8 +22,5 @@ fn zookeeper_does_as_the_cases_say() {
         || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/zookeeper/lib")),
         PathBuf::from,
     );
-    let zookeeper = StartedEnsemble::new(Product::ZooKeeper { java: "java".into(), lib });
-    let mut zookeeper = zookeeper.unwrap_or_else(|fault| panic!("{fault}"));
-    assert_eq!(zookeeper.unlinked(), None, "links cannot be cut; `.ci/zookeeper-cases` sees to it");
-    cases::hold(&mut zookeeper, ScenarioKind::Ensemble, "", WITHIN);
+    cases::hold(&Product::ZooKeeper { java: "java".into(), lib }, "", WITHIN);
 }

@@ -154,6 +154,7 @@ impl From<Run> for current::Run {
             classes: it.classes,
             next: each(&it.next),
             committed: it.committed,
+            scenes: Vec::new(),
         }
     }
 }

@@ -5,9 +5,11 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"os"
+	"runtime/debug"
 )
 
 // Request has the fields of all acts.
@@ -30,6 +32,17 @@ type Fault struct {
 
 func refused(message string) *Fault { return &Fault{"refused", message} }
 
+// guarded reports a panic of the adapter or the library. The next "build" starts afresh.
+func guarded(handle func(Request) (any, *Fault), request Request) (result any, fault *Fault) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			debug.PrintStack()
+			fault = &Fault{"broken", fmt.Sprint("panic: ", cause)}
+		}
+	}()
+	return handle(request)
+}
+
 // serve answers requests until the suite says goodbye.
 func serve(name string, capabilities []string, handle func(Request) (any, *Fault)) {
 	requests, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
@@ -49,7 +62,7 @@ func serve(name string, capabilities []string, handle func(Request) (any, *Fault
 		case "bye":
 			answer["ok"] = nil
 		default:
-			if result, fault := handle(request); fault != nil {
+			if result, fault := guarded(handle, request); fault != nil {
 				answer["error"] = fault
 			} else {
 				answer["ok"] = result

@@ -37,7 +37,19 @@ final class Protocol {
     }
 
     /** Answers requests until the suite says goodbye, then ends the process. */
-    static void serve(String name, List<String> capabilities, Handler handler) throws Exception {
+    static void serve(String name, List<String> capabilities, Handler handler) {
+        int status = 0;
+        try {
+            answerAll(name, capabilities, handler);
+        } catch (Throwable error) {
+            error.printStackTrace();
+            status = 1;
+        }
+        // Otherwise the library's threads would keep the process running.
+        System.exit(status);
+    }
+
+    private static void answerAll(String name, List<String> capabilities, Handler handler) throws Exception {
         Gson json = new GsonBuilder().serializeNulls().setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_DASHES).create();
         PrintStream answers = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         // Whatever the library prints goes to standard error, where it cannot break the protocol.
@@ -53,11 +65,14 @@ final class Protocol {
                     default -> handler.handle(request);
                 });
             } catch (Fault fault) {
-                answer.put("error", Map.of("kind", fault.kind, "message", fault.getMessage()));
+                answer.put("error", Map.of("kind", fault.kind, "message", String.valueOf(fault.getMessage())));
+            } catch (Throwable error) {
+                // A failure of the adapter or the library. The next "build" starts afresh.
+                error.printStackTrace();
+                answer.put("error", Map.of("kind", "broken", "message", error.toString()));
             }
             answers.println(json.toJson(answer));
             if (request.act.equals("bye")) break;
         }
-        System.exit(0);
     }
 }

@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import traceback
 from typing import Any, Protocol
 
 Request = dict[str, Any]
@@ -36,6 +37,10 @@ def serve(name: str, capabilities: list[str], adapter: Adapter) -> None:
                 answer["ok"] = None if act == "bye" else adapter.handle(act, request)
         except Fault as fault:
             answer["error"] = {"kind": fault.kind, "message": str(fault)}
+        except Exception as error:  # noqa: BLE001
+            # A failure of the adapter or the library. The next "build" starts afresh.
+            traceback.print_exc()
+            answer["error"] = {"kind": "broken", "message": repr(error)}
         print(json.dumps(answer), file=answers, flush=True)
         if act == "bye":
             return

@@ -2,6 +2,7 @@
 //! standard output. Nothing else may be printed there, so send your library's log to standard error.
 
 use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde_json::{Value, json};
 
@@ -29,7 +30,12 @@ pub fn serve(
         let result = match act.as_str() {
             "hello" => Ok(json!({"version": 1, "name": name, "capabilities": capabilities})),
             "bye" => Ok(Value::Null),
-            act => handle(act, &request),
+            // A panic is a failure of the adapter or the library. The next `build` starts afresh.
+            act => catch_unwind(AssertUnwindSafe(|| handle(act, &request))).unwrap_or_else(|panic| {
+                let message = panic.downcast_ref::<String>().map(String::as_str);
+                let message = message.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+                Err(Fault("broken", format!("panic: {message}")))
+            }),
         };
         let answer = match result {
             Ok(result) => json!({"id": request["id"], "ok": result}),

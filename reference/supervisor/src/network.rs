@@ -10,17 +10,19 @@
 //! A cut gives the sender a wrong MAC address for the receiver, so its packets are silently dropped. Packets
 //! in the other direction still arrive, but their TCP acknowledgements are lost, as with a half-broken cable.
 //!
+//! Further networks have the addresses 10.77.1.x, 10.77.2.x and so on, and their own bridges.
+//!
 //! This needs root and an otherwise unused network namespace ([`Network::obstacle`]), so the machine's own
 //! network is never touched. `unshare --net --mount --pid --fork --kill-child --mount-proc` creates one.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const BRIDGE: &str = "hwbridge";
 
-/// The address at which nodes reach processes outside their namespaces.
+/// The address at which the nodes of the first network reach processes outside their namespaces.
 pub const OUTSIDE: &str = "10.77.0.254";
 
 /// A MAC address that no interface has.
@@ -29,17 +31,22 @@ const NO_ADDRESS: &str = "02:00:00:00:00:fe";
 /// How long to wait for a namespace to be created.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A bridge and one network namespace per node. Only one network exists at a time, and it ends with its
-/// holder processes.
+/// A bridge and one network namespace per node. It ends with its holder processes.
 #[derive(Debug)]
 pub struct Network {
+    /// The third byte of its addresses.
+    subnet: u8,
     /// Each process keeps a namespace alive, and exits when its standard input closes.
     holders: Vec<(i32, Child)>,
 }
 
-/// The address of a node.
+/// The address of a node of the first network.
 pub fn address(id: i32) -> String {
     format!("10.77.0.{id}")
+}
+
+fn bridge(subnet: u8) -> String {
+    if subnet == 0 { BRIDGE.to_owned() } else { format!("{BRIDGE}{subnet}") }
 }
 
 fn hardware_address(id: i32) -> String {
@@ -67,57 +74,78 @@ impl Network {
         without.map(|tool| format!("{tool} is not installed: install iproute2 and util-linux"))
     }
 
-    /// Creates a network for these nodes. Their ids are 1 to 9.
+    /// Creates the first network, which has the addresses [`address`] and [`OUTSIDE`]. Ids are 1 to 9.
+    ///
+    /// # Errors
+    /// If it exists already, and any error from `ip`.
+    pub fn new(ids: &[i32]) -> io::Result<Self> {
+        Self::within_subnets(ids, 0)
+    }
+
+    /// Creates a network for these nodes beside any that exist. Ids are 1 to 9.
     ///
     /// # Errors
     /// Any error from `ip`.
-    pub fn new(ids: &[i32]) -> io::Result<Self> {
+    pub fn beside_others(ids: &[i32]) -> io::Result<Self> {
+        Self::within_subnets(ids, u8::MAX)
+    }
+
+    fn within_subnets(ids: &[i32], last: u8) -> io::Result<Self> {
         if let Some(obstacle) = Self::obstacle() {
             return Err(io::Error::other(obstacle));
         }
-        // Even loopback is down in a new namespace.
-        run("ip", "link set lo up")?;
-        if run("ip", &format!("link show {BRIDGE}")).is_ok() {
-            return Err(io::Error::other(
-                "another cluster already uses this network namespace; start each within its own `unshare --net`",
-            ));
-        }
-        run("ip", &format!("link add {BRIDGE} type bridge"))?;
-        // Not constructed earlier, because dropping it removes the bridge, which could have been another
-        // network's.
-        let mut network = Self { holders: Vec::new() };
-        run("ip", &format!("address add {OUTSIDE}/24 dev {BRIDGE}"))?;
-        run("ip", &format!("link set {BRIDGE} up"))?;
+        let mut network = Self { subnet: claim_subnet(last)?, holders: Vec::new() };
         for &id in ids {
             let mut holder = Command::new("unshare");
             holder.args(["--net", "cat"]).stdin(Stdio::piped()).stdout(Stdio::null());
             network.holders.push((id, holder.spawn()?));
         }
+        let bridge = bridge(network.subnet);
+        // Even loopback is down in a new namespace.
+        let mut outside = vec![
+            "link set lo up".to_owned(),
+            format!("address add {}/24 dev {bridge}", network.outside()),
+            format!("link set {bridge} up"),
+        ];
         for &id in ids {
-            let holder = network.holder(id)?;
+            let (holder, link) = (network.holder(id)?, network.link(id));
             wait_for(holder)?;
-            run("ip", &format!("link add hw{id} type veth peer name eth0 netns {holder}"))?;
-            run("ip", &format!("link set hw{id} master {BRIDGE} up"))?;
-            network.within(id, &format!("link set eth0 address {}", hardware_address(id)))?;
-            network.within(id, &format!("address add {}/24 dev eth0", address(id)))?;
-            network.within(id, "link set lo up")?;
-            network.within(id, "link set eth0 up")?;
+            outside.push(format!("link add {link} type veth peer name eth0 netns {holder}"));
+            outside.push(format!("link set {link} master {bridge} up"));
         }
-        for &from in ids {
-            for &to in ids.iter().filter(|to| **to != from) {
-                network.heal(from, to)?;
-            }
+        ip(None, &outside)?;
+        for &id in ids {
+            let mut inside = vec![
+                format!("link set eth0 address {}", hardware_address(id)),
+                format!("address add {}/24 dev eth0", network.address(id)),
+                "link set lo up".to_owned(),
+                "link set eth0 up".to_owned(),
+            ];
+            let others = ids.iter().filter(|to| **to != id);
+            inside.extend(others.map(|to| network.neighbour(*to, &hardware_address(*to))));
+            ip(Some(&network.enter(id)?), &inside)?;
         }
         Ok(network)
+    }
+
+    /// The address of a node.
+    pub fn address(&self, id: i32) -> String {
+        format!("10.77.{}.{id}", self.subnet)
+    }
+
+    /// The address at which nodes reach processes outside their namespaces.
+    pub fn outside(&self) -> String {
+        self.address(254)
+    }
+
+    /// The bridge's end of a node's veth pair.
+    fn link(&self, id: i32) -> String {
+        if self.subnet == 0 { format!("hw{id}") } else { format!("hw{id}-{}", self.subnet) }
     }
 
     fn holder(&self, id: i32) -> io::Result<u32> {
         let holder = self.holders.iter().find(|(of, _)| *of == id);
         holder.map(|(_, process)| process.id()).ok_or_else(|| io::Error::other(format!("no node {id}")))
-    }
-
-    fn within(&self, id: i32, arguments: &str) -> io::Result<()> {
-        run("nsenter", &format!("{} ip {arguments}", self.enter(id)?))
     }
 
     fn enter(&self, id: i32) -> io::Result<String> {
@@ -137,7 +165,7 @@ impl Network {
     /// # Errors
     /// Any error from `ip`.
     pub fn cut(&self, from: i32, to: i32) -> io::Result<()> {
-        self.neighbour(from, to, NO_ADDRESS)
+        ip(Some(&self.enter(from)?), &[self.neighbour(to, NO_ADDRESS)])
     }
 
     /// Restores the link from `from` to `to`.
@@ -145,27 +173,41 @@ impl Network {
     /// # Errors
     /// Any error from `ip`.
     pub fn heal(&self, from: i32, to: i32) -> io::Result<()> {
-        self.neighbour(from, to, &hardware_address(to))
+        ip(Some(&self.enter(from)?), &[self.neighbour(to, &hardware_address(to))])
     }
 
-    fn neighbour(&self, from: i32, to: i32, hardware: &str) -> io::Result<()> {
-        let address = address(to);
-        self.within(from, &format!("neighbour replace {address} lladdr {hardware} nud permanent dev eth0"))
+    /// The command that sets the MAC address for a node.
+    fn neighbour(&self, to: i32, hardware: &str) -> String {
+        format!("neighbour replace {} lladdr {hardware} nud permanent dev eth0", self.address(to))
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
+        // Otherwise the links would linger for a while. If this fails, they disappear with the namespace. The
+        // bridge goes last, because that frees the subnet.
+        let links = self.holders.iter().map(|(id, _)| self.link(*id)).chain([bridge(self.subnet)]);
+        let _ = ip(None, &links.map(|link| format!("link delete {link}")).collect::<Vec<_>>());
         for (_, holder) in &mut self.holders {
             let _ = holder.kill();
             let _ = holder.wait();
         }
-        // Otherwise the links would linger for a while. If this fails, they disappear with the namespace.
-        let links = self.holders.iter().map(|(id, _)| format!("hw{id}"));
-        for link in links.chain([BRIDGE.to_owned()]) {
-            let _ = Command::new("ip").args(["link", "delete", &link]).stderr(Stdio::null()).status();
+    }
+}
+
+/// Creates the bridge of the first free subnet up to `last`. The kernel gives a name to only one process.
+fn claim_subnet(last: u8) -> io::Result<u8> {
+    let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
+    let is_routed = |name: &str| routes.lines().any(|route| route.split_whitespace().next() == Some(name));
+    for subnet in (0..=last).filter(|subnet| !is_routed(&bridge(*subnet))) {
+        match ip(None, &[format!("link add {} type bridge", bridge(subnet))]) {
+            Err(error) if error.to_string().contains("File exists") => {}
+            added => return added.map(|()| subnet),
         }
     }
+    Err(io::Error::other(
+        "another cluster already uses this network namespace; start each within its own `unshare --net`",
+    ))
 }
 
 /// Waits until the holder is in its own namespace.
@@ -181,14 +223,20 @@ fn wait_for(holder: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Runs a program, which must succeed.
-fn run(program: &str, arguments: &str) -> io::Result<()> {
-    let output = Command::new(program).args(arguments.split_whitespace()).output();
-    let output = output
+/// Runs commands of `ip`, which must all succeed. `enter` is the option of `nsenter` for another namespace.
+fn ip(enter: Option<&str>, commands: &[String]) -> io::Result<()> {
+    let program = if enter.is_some() { "nsenter" } else { "ip" };
+    let mut command = Command::new(program);
+    command.args(enter.into_iter().flat_map(|enter| [enter, "ip"])).args(["-force", "-batch", "-"]);
+    let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let mut child = child
         .map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}; is it installed?")))?;
+    let script = commands.join("\n") + "\n";
+    let written = child.stdin.take().map_or(Ok(()), |mut input| input.write_all(script.as_bytes()));
+    let output = child.wait_with_output()?;
     if output.status.success() {
-        return Ok(());
+        return written;
     }
     let message = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!("{program} {arguments}: {}: {}", output.status, message.trim())))
+    Err(io::Error::other(format!("ip {}: {}: {}", commands.join("; "), output.status, message.trim())))
 }

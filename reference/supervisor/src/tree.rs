@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// The environment variable that marks these processes. It holds one marker for each supervisor above the
 /// process.
@@ -100,6 +102,35 @@ impl Tree {
     /// The TCP ports that they listen on.
     pub fn listening(&self) -> BTreeSet<u16> {
         self.own_sockets().filter(|socket| socket.listens).map(|socket| socket.local.port()).collect()
+    }
+
+    /// The CPU time that they, and the children that they have waited for, have used so far.
+    pub fn cpu_time(&self) -> Duration {
+        let ticks = |member: Member| {
+            let stat = fs::read_to_string(format!("/proc/{}/stat", member.pid)).ok()?;
+            let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+            Some(times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>())
+        };
+        // Linux reports 100 ticks a second, whatever its own rate is.
+        Duration::from_millis(10 * self.members().into_iter().filter_map(ticks).sum::<u64>())
+    }
+
+    /// Their resident memory, in bytes.
+    pub fn memory(&self) -> u64 {
+        let kilobytes = |member: Member| {
+            let status = fs::read_to_string(format!("/proc/{}/status", member.pid)).ok()?;
+            status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse::<u64>().ok()
+        };
+        1024 * self.members().into_iter().filter_map(kilobytes).sum::<u64>()
+    }
+
+    /// The regular files that they have open for writing.
+    pub fn written_files(&self) -> BTreeSet<PathBuf> {
+        let of = |member: Member| fs::read_dir(format!("/proc/{}/fd", member.pid)).into_iter().flatten();
+        // The permissions of the link show how the file was opened.
+        let is_written = |link: &fs::DirEntry| link.metadata().is_ok_and(|it| !it.permissions().readonly());
+        let links = self.members().into_iter().flat_map(of).flatten().filter(is_written);
+        links.filter_map(|link| fs::read_link(link.path()).ok()).filter(|path| path.is_file()).collect()
     }
 
     fn own_sockets(&self) -> impl Iterator<Item = Socket> {

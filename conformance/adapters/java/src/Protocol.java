@@ -70,7 +70,7 @@ final class Protocol {
                 answer.put("ok", isHello ? Map.of("version", 1, "name", name, "capabilities", capabilities) : acts.act(request));
             } catch (Failure failure) {
                 answer.put("error", Map.of("kind", failure.kind, "message", failure.getMessage()));
-            } catch (Exception error) {
+            } catch (Throwable error) {
                 error.printStackTrace();
                 answer.put("error", Map.of("kind", "broken", "message", error.toString()));
             }

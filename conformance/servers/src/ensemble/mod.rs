@@ -72,6 +72,7 @@ impl StartedEnsemble {
     /// The cause, the server's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
         let nodes = self.servers(&runtime()?, &self.starter.launch.usual_ids(), &BTreeMap::new())?;
+        self.starter.launch.footprint.get_or_init(|| nodes.footprint());
         *self.kept.borrow_mut() = Some(nodes);
         Ok(self)
     }
@@ -135,13 +136,17 @@ impl Builder for StartedEnsemble {
         &of_services() | &self.starter.capabilities()
     }
 
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.starter.at_once(asked, || drop(self.kept.take()))
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();
         ids.sort_unstable();
-        let runtime = runtime()?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        let runtime = runtime()?;
         let mut nodes = self.servers(&runtime, &ids, &config)?;
         nodes.is_used = true;
         let addresses = addresses(&nodes);

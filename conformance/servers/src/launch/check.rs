@@ -45,6 +45,16 @@ fn cluster(launch: &Launch) -> Result<(), String> {
     if launch.sizes().is_empty() || launch.sizes().iter().any(|size| !(1..=NODES_MAX).contains(size)) {
         return Err(format!("nodes: found {:?}, expected sizes from 1 to {NODES_MAX}", launch.sizes()));
     }
+    let has_fixed_ports = file.services.iter().chain([&launch.node]).any(|one| !one.fixed_ports.is_empty());
+    match file.at_once {
+        Some(count @ (0 | 65..)) => return Err(format!("at_once: found {count}, expected 1 to 64 clusters")),
+        Some(2..) if has_fixed_ports => {
+            return Err(
+                "at_once: two clusters cannot have the same `fixed_ports`; remove one of the keys".to_owned()
+            );
+        }
+        _ => {}
+    }
     if launch.name.is_empty() || launch.name.contains(char::is_control) {
         return Err(format!("name: found {:?}, expected a name on one line", launch.name));
     }

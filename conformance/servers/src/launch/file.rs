@@ -24,6 +24,7 @@ pub(crate) struct File {
     pub(crate) capabilities: Vec<Feature>,
     pub(crate) cuts: Option<Vec<Method>>,
     pub(crate) reuse: bool,
+    pub(crate) at_once: Option<usize>,
     pub(crate) topic_prefix: String,
     pub(crate) java_class_archive: Option<String>,
     pub(crate) vars: BTreeMap<String, TextOr<Variable>>,

@@ -10,10 +10,13 @@ mod vars;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf, absolute};
+use std::sync::OnceLock;
 
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_supervisor::network::Network;
 
+use crate::features::Features;
+use crate::nodes::Footprint;
 use file::{Feature, File, Injected, Method, Program, Protocol, Sizes};
 use scope::ProcessRef;
 
@@ -39,6 +42,10 @@ pub struct Launch {
     used: BTreeSet<String>,
     /// Where Java keeps the product's classes.
     pub(crate) class_archive: Option<PathBuf>,
+    /// What the first cluster used of the machine.
+    pub(crate) footprint: OnceLock<Footprint>,
+    /// What the first cluster's brokers reported.
+    pub(crate) features: OnceLock<Features>,
 }
 
 impl Launch {
@@ -75,6 +82,8 @@ impl Launch {
                 here: here.to_owned(),
                 class_archive: archive.map(|path| here.join(path)),
                 used: BTreeSet::new(),
+                footprint: OnceLock::new(),
+                features: OnceLock::new(),
                 file,
                 node,
                 vars,
@@ -158,8 +167,15 @@ impl Launch {
         faults.chain(self.has(Feature::EligibleLeaders).then_some(Capability::EligibleLeaders)).collect()
     }
 
+    /// Whether the brokers have a feature. What they report overrides the file, which may serve several releases.
     pub(crate) fn has(&self, feature: Feature) -> bool {
-        self.file.capabilities.contains(&feature)
+        let is_declared = self.file.capabilities.contains(&feature);
+        let reported = self.features.get().copied().unwrap_or_default();
+        match feature {
+            Feature::EligibleLeaders => reported.eligible_leaders.unwrap_or(is_declared),
+            // This also needs the file's `setup`.
+            Feature::VoterChanges => is_declared && reported.voter_changes != Some(false),
+        }
     }
 
     /// How links are cut here, or why they cannot be.

@@ -10,7 +10,6 @@ use highwater_supervisor::proxy::{Owners, Route, Sender, serve};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-use crate::launch::file::Method;
 use crate::launch::scope::Layout;
 
 /// The id that stands for all services at one end of a link.
@@ -27,11 +26,12 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    /// Creates the namespaces, if any, and starts the layout's proxies.
-    pub(super) fn new(method: Method, layout: &Layout) -> io::Result<Self> {
+    /// Starts the layout's proxies.
+    pub(super) fn new(network: Option<Network>, layout: &Layout) -> io::Result<Self> {
         let ids: Vec<i32> = layout.nodes().map(|(id, _)| id).collect();
-        let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        // A cut makes every connection look for its sender at once, each on a blocking thread.
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).max_blocking_threads(2).enable_all().build()?;
         let (links, owners) = (Links::default(), Owners::default());
         let open =
             |listen: (&str, u16), from: Sender, to: i32, (host, port): (&str, u16)| -> io::Result<()> {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use highwater_ports::Reservations;
-use highwater_supervisor::network::{OUTSIDE, address};
+use highwater_supervisor::network::Network;
 
 use super::Plan;
 use crate::Launch;
@@ -21,16 +21,17 @@ const PROXY_HOST: &str = "127.0.0.2";
 pub(super) fn sites(
     launch: &Launch,
     plan: &Plan<'_>,
+    network: Option<&Network>,
     home: &Path,
     reserved: &mut Reservations,
 ) -> io::Result<BTreeMap<ProcessRef, Site>> {
     let mut sites = BTreeMap::new();
     for who in launch.services().chain(plan.ids.iter().copied().map(ProcessRef::Node)) {
         let program = launch.program(who);
-        let host = match (plan.method, who) {
-            (Some(Method::Namespaces), ProcessRef::Node(id)) => address(id),
-            (Some(Method::Namespaces), ProcessRef::Service(_)) => OUTSIDE.to_owned(),
-            _ => LOOPBACK.to_owned(),
+        let host = match (network, who) {
+            (Some(network), ProcessRef::Node(id)) => network.address(id),
+            (Some(network), ProcessRef::Service(_)) => network.outside(),
+            (None, _) => LOOPBACK.to_owned(),
         };
         let mut site = Site { host, dir: home.join(label(launch, who)), ..Site::default() };
         for name in &program.ports {

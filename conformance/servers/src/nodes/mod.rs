@@ -1,6 +1,7 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
 mod cuts;
+mod footprint;
 mod instance;
 mod layout;
 
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
+use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
@@ -23,6 +25,7 @@ use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout, ProcessRef, identity};
 use crate::{Launch, Place};
 use cuts::Cuts;
+pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
 
@@ -92,7 +95,9 @@ impl Nodes {
         let scratch = Scratch::new("hw-nodes-")?;
         let mut ports = Reservations::default();
         let mut layout = Layout::default();
-        layout.sites = layout::sites(launch, plan, scratch.path(), &mut ports)?;
+        let has_namespaces = plan.method == Some(Method::Namespaces);
+        let network = has_namespaces.then(|| Network::beside_others(plan.ids)).transpose()?;
+        layout.sites = layout::sites(launch, plan, network.as_ref(), scratch.path(), &mut ports)?;
         layout.cluster_id = identity();
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
@@ -110,7 +115,7 @@ impl Nodes {
             audited: Instant::now(),
             is_used: false,
             processes: BTreeMap::new(),
-            cuts: plan.method.map(|method| Cuts::new(method, &layout)).transpose()?,
+            cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
             layout,
             _directories: (scratch, cache.clone()),
             _ports: ports,

@@ -151,3 +151,19 @@ macro_rules! checks {
         )+)+];
     };
 }
+
+/// Whether a violation of this clause means that something a client saw acknowledged is gone or changed.
+pub(crate) fn is_data_loss(clause: &str) -> bool {
+    const OF_BROKERS: [&str; 5] =
+        ["isr/safety/3", "isr/safety/4", "isr/safety/5", "isr/safety/6", "clients/group/1"];
+    const OF_OTHERS: [&str; 7] = [
+        "zab/safety/2",
+        "zab/safety/8",
+        "kraft/safety/5",
+        "kraft/safety/6",
+        "kraft/safety/8",
+        "live/apply/1",
+        "live/commit/1",
+    ];
+    OF_BROKERS.contains(&clause) || OF_OTHERS.contains(&clause)
+}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 
-use crate::play::Verdict;
+use crate::play::{Scene, Verdict};
 use crate::scenario::{Line, Scenario, Step};
 use crate::targets::{Builder, Capability};
 
@@ -105,13 +105,15 @@ pub struct Run {
     pub next: Vec<Step>,
     /// Whether a client write was committed. A search that never commits one does not pass.
     pub committed: bool,
+    /// What happened in a failed run, which may not happen again. Empty if the domain does not record it.
+    pub scenes: Vec<Scene>,
 }
 
 impl Run {
     /// A run with no observations.
     pub fn empty(verdict: Verdict) -> Self {
         let (steps, states, classes, next) = Default::default();
-        Self { verdict, steps, states, classes, next, committed: false }
+        Self { verdict, steps, states, classes, next, committed: false, scenes: Vec::new() }
     }
 
     /// Records a class, unless it was reached with fewer steps.

@@ -1,5 +1,6 @@
 //! Plays jobs on several threads, each with its own builder, and returns the results in job order.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
@@ -7,8 +8,8 @@ use std::time::Instant;
 
 use super::domain::{Domain, Job, Run};
 use crate::play::{Verdict, caught_outside_steps};
-use crate::suite::{Known, Observer, Options, Target};
-use crate::targets::Builder;
+use crate::suite::{Known, Observer, Options, Target, timing};
+use crate::targets::{Builder, Capability};
 
 /// The threads of one search.
 pub(super) struct Pool<'a> {
@@ -23,6 +24,7 @@ pub(super) struct Pool<'a> {
 pub(super) fn with<T>(
     domain: &dyn Domain,
     target: &Target,
+    can: &BTreeSet<Capability>,
     options: &Options,
     known: &Known,
     observer: &dyn Observer,
@@ -32,7 +34,7 @@ pub(super) fn with<T>(
     let (done, runs) = channel();
     let (waiting, failed) = (&Mutex::new(waiting), &AtomicUsize::new(usize::MAX));
     std::thread::scope(|scope| {
-        for _ in 0..options.threads.min(target.at_once).max(1) {
+        for _ in 0..target.threads(options.threads) {
             let done = done.clone();
             scope.spawn(move || {
                 let mut builder = None;
@@ -41,7 +43,13 @@ pub(super) fn with<T>(
                     let wanted = place < failed.load(Ordering::Relaxed)
                         && Instant::now() < deadline
                         && observer.goes_on();
-                    let run = wanted.then(|| play(domain, target, &job, &mut builder, options.seed));
+                    let run = wanted.then(|| {
+                        let mut attempt = || play(domain, target, &job, &mut builder, options.seed);
+                        match timing::is_real_time(target, can, &job.head) {
+                            true => timing::confirmed(false, attempt, |run| &mut run.verdict).0,
+                            false => attempt(),
+                        }
+                    });
                     if run.as_ref().and_then(|run| known.new_failure(&run.verdict)).is_some() {
                         failed.fetch_min(place, Ordering::Relaxed);
                     }

@@ -101,8 +101,12 @@ impl Runner<'_> {
                 // A failure seen once is a violation, even if it does not reproduce.
                 Err(why) => {
                     case.because = Some(format!("a schedule of {long} steps failed, but {why}"));
-                    case.scenario = scenario(&job.head, &run.steps).to_string();
-                    run.verdict.clone()
+                    let whole = scenario(&job.head, &run.steps);
+                    let played = Played::new(run.verdict.clone(), run.scenes.clone());
+                    let subject = self.target.subject(part.id, &whole, &case.repeat);
+                    case.story = (!played.scenes.is_empty()).then(|| story::tell(&subject, &played));
+                    case.scenario = whole.to_string();
+                    played.verdict
                 }
             };
             case.failure = verdict.failure().cloned();

@@ -24,7 +24,7 @@ const CORPUS_MAX: usize = 500;
 /// The exhaustive search gets 1/N of the schedules and of the time.
 const EXHAUSTIVE_SHARE: u32 = 6;
 /// Default number of schedules per part on an external cluster or ensemble, where each takes seconds.
-const EXTERNAL_RUNS: usize = 6;
+const EXTERNAL_RUNS: usize = 8;
 /// The same, for a target that can hold individual messages, as simulated ones can.
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
 /// The same, for a library that runs its own timers.
@@ -50,7 +50,10 @@ pub fn run(
     if plan.parts.is_empty() {
         return Ok(explored);
     }
-    let can = target.builder()?.capabilities();
+    let mut first = target.builder()?;
+    let can = first.capabilities();
+    target.find_at_once(first.as_mut(), observer);
+    drop(first);
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
@@ -126,16 +129,18 @@ impl Runner<'_> {
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
             let Self { target, options, plan, observer, .. } = *self;
-            let mut done = pool::with(kind.domain(), target, options, &plan.known, observer, |pool| {
-                let (id, archive) = (part.id, &mut archive);
-                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
-                let title = match part.model() {
-                    Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
-                    None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
-                    None => self.search(&mut search, kind, &mut explored.corpus),
-                };
-                self.conclude(pool, part, title, search.tally)
-            });
+            let mut done =
+                pool::with(kind.domain(), target, &self.can, options, &plan.known, observer, |pool| {
+                    let (id, archive) = (part.id, &mut archive);
+                    let mut search =
+                        Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                    let title = match part.model() {
+                        Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
+                        None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
+                        None => self.search(&mut search, kind, &mut explored.corpus),
+                    };
+                    self.conclude(pool, part, title, search.tally)
+                });
             seen.append(&mut done.tally.classes);
             if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
                 models.push((explored.cases.len(), model, set.classes));
@@ -176,7 +181,7 @@ impl Runner<'_> {
             LIVE_RUNS
         } else if !is_default || about == ScenarioKind::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
-        } else if self.can.contains(&Capability::LateMessages) {
+        } else if self.can.contains(&Capability::LateMessages) && !self.target.starts_processes {
             EXTERNAL_SIMULATED_RUNS
         } else {
             EXTERNAL_RUNS
@@ -192,7 +197,10 @@ impl Runner<'_> {
         // Skipped scenarios do not count towards a sample.
         let mut rest = &jobs[..];
         while !rest.is_empty() && search.tally.played < limit {
-            let (next, later) = rest.split_at(rest.len().min(limit - search.tally.played));
+            let mut playable = (0..rest.len()).filter(|at| needs(&rest[*at].given()).is_subset(&self.can));
+            let wanted = limit - search.tally.played;
+            let last = if wanted < rest.len() { playable.nth(wanted - 1) } else { None };
+            let (next, later) = rest.split_at(last.map_or(rest.len(), |last| last + 1));
             search.play(next, &mut |_, _| {});
             rest = later;
         }
@@ -226,14 +234,25 @@ impl Runner<'_> {
         let mut rng = Rng::with_seed(self.options.seed);
         search.deadline = end;
         let before = search.tally.played;
-        let starts = search.supported(&starts[..runs.min(starts.len())], &mut rng);
+        // A product may support none of the first cluster sizes.
+        let mut supported = Vec::new();
+        for starts in starts.chunks(runs.max(1)).filter(|_| runs > 0) {
+            supported = search.supported(starts, &mut rng);
+            if search.tally.played > before {
+                break;
+            }
+        }
+        let starts = supported;
         let left = |search: &Search<'_>| runs.saturating_sub(search.tally.played - before);
         // Guided search finds most failures sooner, so it goes first.
-        search.deadline = share(end, 1, 2);
-        search.guided(&starts, left(search) / 2, &mut rng);
-        search.deadline = share(end, 2, EXHAUSTIVE_SHARE);
-        let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
-        search.deadline = end;
+        let mut depths = None;
+        if self.default_limit(about) > EXTERNAL_RUNS {
+            search.deadline = share(end, 1, 2);
+            search.guided(&starts, left(search) / 2, &mut rng);
+            search.deadline = share(end, 2, EXHAUSTIVE_SHARE);
+            depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
+            search.deadline = end;
+        }
         // This takes as long as hundreds of other schedules, so only an adapter's full search plays it.
         let is_library = about == ScenarioKind::Quorum
             && !kind.is_dynamic

@@ -93,6 +93,11 @@ impl Environment {
         verdict.during(phase)
     }
 
+    /// Takes the scenes, if the run has failed.
+    pub(super) fn scenes_of_failure(&mut self, verdict: &Verdict) -> Vec<Scene> {
+        if verdict.failure().is_some() { std::mem::take(&mut self.scenes) } else { Vec::new() }
+    }
+
     pub(super) fn played(self, verdict: Verdict) -> Played {
         Played::new(verdict, self.scenes)
     }

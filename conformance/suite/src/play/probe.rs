@@ -7,6 +7,7 @@ use crate::checks::isr::Exchange;
 use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, NumberKind, ProbeStep, Term};
 use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
+use crate::wording::prefixed;
 
 /// What is expected of a term that has no value, or none yet.
 pub(super) const A_NUMBER: &str = "a number to ask with";
@@ -26,9 +27,12 @@ pub(super) fn resolve(
     let mut number = |sort: NumberKind, of: Option<Member>, term: &Term| {
         let base = match term.landmark(sort, of).map_err(|why| not_yet(why, A_NUMBER))? {
             None => 0,
-            Some(parameter) => probes(system)?
-                .landmark(node, ask.question.topic(), &parameter)?
-                .ok_or_else(|| not_yet(format!("no {term} at {node}"), A_NUMBER))?,
+            Some(parameter) => {
+                probes(system)?.landmark(node, ask.question.topic(), &parameter)?.ok_or_else(|| {
+                    let error = system.partitions().and_then(|partitions| partitions.last_error(node));
+                    not_yet(format!("no {term} at {node}{}", prefixed(", which ", error)), A_NUMBER)
+                })?
+            }
         };
         Ok::<i64, End>(base.saturating_add(term.plus))
     };

@@ -4,9 +4,11 @@ use std::fmt::Write as _;
 
 use highwater_model::trace::words::clean;
 
+use crate::checks::is_data_loss;
 use crate::results::{CaseReport, Report, Verdict, quoted};
 use crate::scenario::{self, Scenario};
 use crate::selection::Profile;
+use crate::wording::names;
 
 /// The number of failures named in the last lines.
 const FAILURES_NAMED: usize = 5;
@@ -29,6 +31,24 @@ pub fn worst_first(report: &Report) -> Vec<&CaseReport> {
         (!case.violates, harm, case.scenario.lines().count())
     });
     cases
+}
+
+pub(super) fn has_lost_data(case: &CaseReport) -> bool {
+    case.failure.as_ref().and_then(|failure| failure.invariant.as_deref()).is_some_and(is_data_loss)
+}
+
+/// Names the cases in which losing acknowledged records is no violation.
+pub(super) fn permitted_losses(report: &Report) -> String {
+    let may_lose = |case: &&CaseReport| {
+        case.verdict == Verdict::Pass && scenario::read(&case.scenario).is_ok_and(|one| !one.loses.is_empty())
+    };
+    let permitted = names(report.cases.iter().filter(may_lose).map(|case| &case.id));
+    let is_expected = |case: &&CaseReport| case.verdict == Verdict::Xfail && has_lost_data(case);
+    let expected = names(report.cases.iter().filter(is_expected).map(|case| &case.id));
+    let line =
+        |what: &str, ids: &str| if ids.is_empty() { String::new() } else { format!("{what}: {ids}\n") };
+    line("may lose records, as Kafka does by unclean election, deletion or compaction", &permitted)
+        + &line("lost acknowledged data, which the expected failures allow", &expected)
 }
 
 /// Returns one line for each profile that had a written case played.

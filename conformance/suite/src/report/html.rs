@@ -1,5 +1,5 @@
 //! Renders runs as one page with a matrix of cases and targets. Each case expands to its scenario, and each
-//! failure to its diagram.
+//! failure to its diagram. Failures come first, and cases that every target skipped are folded at the end.
 //!
 //! The page is self-contained and follows the reader's light or dark preference. Everything except expanding
 //! for print works without scripts.
@@ -12,6 +12,7 @@ use highwater_model::trace::words::clean;
 use highwater_model::trace::{Story, svg};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
+use super::{closing, folded};
 use crate::play::Failure;
 use crate::results::group;
 use crate::results::{CaseReport, Outcome, Report, Verdict};
@@ -46,10 +47,16 @@ fn page(reports: &[Report]) -> Markup {
             rows.entry(case.id.as_str()).or_insert_with(|| vec![None; reports.len()])[place] = Some(case);
         }
     }
-    let rows: Vec<Row<'_>> = rows.into_iter().collect();
+    let worst_first =
+        reports.iter().flat_map(closing::worst_first).filter(|case| case.verdict != Verdict::Inconclusive);
+    let mut failed: Vec<Row<'_>> =
+        worst_first.filter_map(|case| rows.remove_entry(case.id.as_str())).collect();
+    let is_skipped = |(_, cases): &Row<'_>| cases.iter().flatten().all(|case| case.verdict == Verdict::Skip);
+    let (skipped, rows): (Vec<Row<'_>>, Vec<Row<'_>>) = rows.into_iter().partition(is_skipped);
     let violates = |(_, cases): &Row<'_>| cases.iter().flatten().any(|case| case.violates);
     // Expand failures only if there are few, since many would hide the matrix.
-    let expands = rows.iter().filter(|row| violates(row)).count() <= OPEN_MAX;
+    let expands = failed.iter().filter(|row| violates(row)).count() <= OPEN_MAX;
+    failed.sort_by_key(|row| !violates(row));
     let (title, mut diagrams) = (join(reports.iter().map(subject), ", "), 0);
     html! {
         (DOCTYPE)
@@ -67,24 +74,50 @@ fn page(reports: &[Report]) -> Markup {
                             span {} span {}
                             @for report in reports { span class="target" { (subject(report)) } }
                         }
+                        @if !failed.is_empty() { h2 { "Failures " span { "worst first" } } }
+                        @for row in &failed { (case(reports, row, expands && violates(row), &mut diagrams)) }
                         @for rows in rows.chunk_by(|one, other| group(one.0) == group(other.0)) {
                             @let name = group(rows[0].0);
                             h2 { (name) @if !about(name).is_empty() { " " span { (about(name)) } } }
-                            @for row in rows { (case(reports, row, expands && violates(row), &mut diagrams)) }
+                            @for row in rows { (case(reports, row, false, &mut diagrams)) }
                         }
+                        (skips(reports, &skipped))
                     }
                 }
                 footer {
                     p {
                         "Highwater " (env!("CARGO_PKG_VERSION"))
                         ". A failed MUST is a violation. A failed SHOULD is one only with "
-                        code { "--strict" } ", and behaviour that may vary never is. Skipped cases were not run."
+                        code { "--strict" } ", and behaviour that may vary is none. Losing acknowledged data always is. Skipped cases were not run."
                     }
                 }
                 script { (PreEscaped(SCRIPT)) }
             }
         }
         "\n"
+    }
+}
+
+/// The cases that no target played, as one row for each target and reason.
+fn skips(reports: &[Report], rows: &[Row<'_>]) -> Markup {
+    html! {
+        @if !rows.is_empty() { h2 { "Skipped" } }
+        @for (place, report) in reports.iter().enumerate() {
+            @let cases: Vec<&CaseReport> = rows.iter().filter_map(|(_, cases)| cases[place]).collect();
+            @for (reason, cases) in folded::by_reason(&cases) {
+                details class="skipped" {
+                    summary {
+                        span class="id" { (cases.len()) }
+                        span class="title" {
+                            @if reports.len() > 1 { span class="target" { (subject(report)) } ": " } (clean(reason))
+                        }
+                    }
+                    dl class="body" {
+                        @for case in cases { div { dt { (clean(&case.id)) } dd { (clean(&case.title)) } } }
+                    }
+                }
+            }
+        }
     }
 }
 
@@ -219,7 +252,8 @@ mod tests {
 
     #[test]
     fn page_has_a_row_a_case_and_a_column_a_target() {
-        let one = report(vec![case("KE-01", RequirementLevel::Must, Verdict::Pass, false)]);
+        let passed = |id| case(id, RequirementLevel::Must, Verdict::Pass, false);
+        let one = report(vec![passed("DT-01"), passed("KE-01")]);
         let mut two = report(vec![
             case("KE-01", RequirementLevel::Must, Verdict::Fail, true),
             case("KH-01", RequirementLevel::Should, Verdict::Skip, false),
@@ -228,6 +262,9 @@ mod tests {
         let page = render(&[one, two]).expect("a page");
         assert!(page.contains("--targets: 2"), "{page}");
         assert_eq!(page.matches("<details id=").count(), 2);
+        let places =
+            ["id=\"KE-01\"", "id=\"DT-01\"", "t has no messages", "<dt>KH-01"].map(|text| page.find(text));
+        assert!(places[0].is_some() && places.is_sorted(), "the failure, the pass, the skip: {page}");
         assert!(page.contains("exec:a &lt;b&gt;") && !page.contains("exec:a <b>"), "{page}");
         assert!(page.contains("<details id=\"KE-01\" open>"), "{page}");
         assert!(page.contains("highwater conformance --target t --seed 1 KE-01"), "{page}");

@@ -11,6 +11,7 @@
 //! renderers draw it.
 
 mod closing;
+mod folded;
 pub mod html;
 pub mod junit;
 pub mod terminal;

@@ -5,17 +5,18 @@
 //!   pass  KH-01  A record of an older epoch on a majority is not yet committed
 //! ```
 //!
-//! Failures follow in full, worst first, with what was found, what was expected, the line, and the command
-//! that repeats the case. The last lines are a summary. The text contains colour escapes, which the output
+//! Failures come before these rows, in full and worst first, with what was found, what was expected, the line,
+//! and the command that repeats the case. Skipped cases have no rows, and are counted by reason. The last lines
+//! are a summary. The text contains colour escapes, which the output
 //! stream strips unless it is a terminal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
 use highwater_model::trace::words::clean;
 
-use super::closing;
+use super::{closing, folded};
 use crate::results::group;
 use crate::results::{CaseReport, Outcome, Report, Verdict};
 use crate::selection::about;
@@ -28,13 +29,37 @@ const YELLOW: Style = AnsiColor::Yellow.on_default();
 
 /// Renders the whole report.
 pub fn render(report: &Report) -> String {
+    // One cause, such as an interrupt, can leave hundreds of cases without a verdict. Only the first is shown in full.
+    let (mut causes, mut repeated, mut sections) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for case in closing::worst_first(report) {
+        if case.verdict == Verdict::Inconclusive && !causes.insert(&case.because) {
+            repeated.push(case);
+        } else {
+            sections.push(failure(case));
+        }
+    }
+    let (skipped, played): (Vec<_>, Vec<_>) =
+        report.cases.iter().partition(|case| case.verdict == Verdict::Skip);
+    sections.extend([
+        by_reason(&repeated, "more inconclusive"),
+        rows(&played),
+        by_reason(&skipped, "skipped"),
+    ]);
+    let last = [closing::permitted_losses, closing::profiles, closing::failures, summary];
+    sections.push(last.map(|lines| lines(report)).concat() + "\n");
+    sections.retain(|section| !section.is_empty());
+    sections.join("\n")
+}
+
+/// A row for each case, by group.
+fn rows(cases: &[&CaseReport]) -> String {
     let mut text = String::new();
     let width = |parts: bool| {
-        report.cases.iter().filter(|case| is_part(case) == parts).map(|case| case.id.len()).max().unwrap_or(0)
+        cases.iter().filter(|case| is_part(case) == parts).map(|case| case.id.len()).max().unwrap_or(0)
     };
     let widths = [width(false), width(true)];
     let mut last = None;
-    for case in &report.cases {
+    for case in cases {
         let of = group(&case.id);
         if last != Some(of) && !about(of).is_empty() {
             let gap = if last.is_some() { "\n" } else { "" };
@@ -42,25 +67,12 @@ pub fn render(report: &Report) -> String {
         }
         last = Some(of);
         text.push_str(&row(case, widths[usize::from(is_part(case))]));
-        if case.is_explored() && matches!(case.verdict, Verdict::Pass | Verdict::Xfail) {
+        if case.verdict == Verdict::Pass || case.is_explored() && case.verdict == Verdict::Xfail {
             for note in case.because.iter().flat_map(|because| because.lines()) {
                 let _ = writeln!(text, "{:18}{FAINT}{}{FAINT:#}", "", clean(note));
             }
         }
     }
-    text.push_str(&by_reason(report.cases.iter().filter(|case| case.verdict == Verdict::Skip), "skipped"));
-    // One cause, such as an interrupt, can leave hundreds of cases without a verdict. Only the first is shown in full.
-    let (mut causes, mut repeated) = (BTreeSet::new(), Vec::new());
-    for case in closing::worst_first(report) {
-        if case.verdict == Verdict::Inconclusive && !causes.insert(&case.because) {
-            repeated.push(case);
-        } else {
-            text.push('\n');
-            text.push_str(&failure(case));
-        }
-    }
-    text.push_str(&by_reason(repeated.into_iter(), "more inconclusive"));
-    let _ = writeln!(text, "\n{}{}{}", closing::profiles(report), closing::failures(report), summary(report));
     text
 }
 
@@ -91,17 +103,11 @@ fn style(case: &CaseReport) -> Style {
 }
 
 /// Lists each reason once, with the cases it applies to.
-fn by_reason<'a>(cases: impl Iterator<Item = &'a CaseReport>, what: &str) -> String {
-    let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for case in cases {
-        reasons.entry(case.because.as_deref().unwrap_or("")).or_default().push(&case.id);
-    }
-    let mut text = String::new();
-    for (place, (reason, ids)) in reasons.iter().enumerate() {
-        let gap = if place == 0 { "\n" } else { "" };
-        let _ = writeln!(text, "{gap}{} {what}: {}: {}", ids.len(), clean(reason), ids.join(" "));
-    }
-    text
+fn by_reason(cases: &[&CaseReport], what: &str) -> String {
+    let line = |(reason, cases): (&str, Vec<&CaseReport>)| {
+        format!("{} {what}: {}: {}\n", cases.len(), clean(reason), folded::ids(&cases))
+    };
+    folded::by_reason(cases).into_iter().map(line).collect()
 }
 
 /// Renders a failed case in full.
@@ -138,6 +144,9 @@ pub fn failure(case: &CaseReport) -> String {
             _ => "nothing: a choice of a version or a configuration",
         };
         line("at stake", at_stake);
+    }
+    if case.violates && !case.stake().is_empty() && closing::has_lost_data(case) {
+        line("at stake", "acknowledged data: a violation whatever the level of the case");
     }
     if is_part(case) {
         for (place, text) in case.scenario.lines().enumerate() {
@@ -193,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_reported_again_at_the_end_with_the_command_that_repeats_them() {
+    fn failures_come_first_with_the_command_that_repeats_them_and_skips_have_no_rows() {
         let output = plain(&report(vec![
             case("KE-01", RequirementLevel::Must, Verdict::Pass, false),
             case("KH-01", RequirementLevel::Must, Verdict::Fail, true),
@@ -203,16 +212,6 @@ mod tests {
         assert_eq!(
             output,
             "\
-KE  elections of the quorum
-  pass          KE-01  The title of <KE-01>
-
-KH  commits and high watermarks of the quorum
-  FAIL          KH-01  The title of <KH-01>
-  skip          KH-02  The title of <KH-02>
-  fail          KH-03  The title of <KH-03>  (should)
-
-1 skipped: t has no messages: KH-02
-
 FAIL  KH-01  The title of <KH-01>
   clauses   kraft/commit/1
   step      line 3: expect n1 log lacks x
@@ -229,6 +228,15 @@ FAIL  KH-03  The title of <KH-03>
   invariant kraft/safety/5
   at stake  a SHOULD: a violation under --strict only
   repeat    highwater conformance --target t --seed 1 KH-03
+
+KE  elections of the quorum
+  pass          KE-01  The title of <KE-01>
+
+KH  commits and high watermarks of the quorum
+  FAIL          KH-01  The title of <KH-01>
+  fail          KH-03  The title of <KH-03>  (should)
+
+1 skipped: t has no messages: KH-02
 
 passed 1 of 3 that Raft libraries can play; skipped 1 more, which need what this target does not offer
 worst failure  KH-01  The title of <KH-01> (breaks kraft/safety/5)

@@ -4,12 +4,12 @@
 //! | case verdict | when | the run |
 //! |---|---|---|
 //! | pass | everything went as written | holds |
-//! | fail | a MUST does not hold, or a SHOULD under `strict` | is violated |
+//! | fail | a MUST does not hold, a SHOULD under `strict`, or acknowledged data is lost | is violated |
 //! | fail | a SHOULD or a choice that varies | holds, and the failure is reported |
 //! | xfail | it fails as expected | holds |
 //! | xpass | it passes unexpectedly, so the file of expected failures is out of date | is violated |
 //! | skip | the target lacks what it needs | holds, if something else was played |
-//! | inconclusive | the target itself failed | is incomplete |
+//! | inconclusive | the target itself failed, or the machine was too slow | is incomplete |
 //!
 //! A violation outranks an inconclusive result. A run in which nothing was played is incomplete, never a
 //! pass.
@@ -22,9 +22,12 @@
 
 mod item;
 mod known;
+mod one_node;
 mod prepared;
 pub mod registry;
+pub(crate) mod timing;
 
+use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -35,9 +38,10 @@ pub use item::{Expected, Item, all};
 pub use known::{Hits, Known};
 pub use registry::{Kind, Registry, Target, TargetRequest, not_built};
 
+use crate::checks::is_data_loss;
 use crate::play::{self, Act, Failure, Played, panic_message, play};
 use crate::results::{CaseReport, Report, Verdict, quoted, story};
-use crate::scenario::{RequirementLevel, Scenario};
+use crate::scenario::{ExpectedOutcome, RequirementLevel, Scenario, ScenarioKind, Step};
 use crate::targets::Builder;
 use crate::wording::when;
 
@@ -87,6 +91,9 @@ pub trait Observer: Sync {
     /// Called with a progress line from a search.
     fn progress(&self, _line: &str) {}
 
+    /// Called with something that the user should know about how the run is played.
+    fn note(&self, _text: &str) {}
+
     /// Whether to start the next case.
     fn goes_on(&self) -> bool {
         true
@@ -110,10 +117,18 @@ pub fn run(
     observer: &dyn Observer,
 ) -> Result<Report, String> {
     // Connect before playing anything, so that a mistyped address is the only error reported.
-    let first = target.builder()?;
-    let threads = options.threads.min(target.at_once).min(items.len()).max(1);
-    let (next, done, violated) = Default::default();
-    let shared = Shared { target, items, options, observer, next, done, violated };
+    let mut first = target.builder()?;
+    let can = first.capabilities();
+    if items.iter().filter(|item| play::needs(&item.scenario).is_subset(&can)).nth(1).is_some() {
+        target.find_at_once(first.as_mut(), observer);
+    }
+    let threads = target.threads(options.threads).min(items.len()).max(1);
+    let mut order: Vec<usize> = (0..items.len()).collect();
+    if target.starts_processes && threads > 1 {
+        order.sort_by_key(|place| Reverse(likely_seconds(&items[*place].scenario)));
+    }
+    let (next, done, violated, crowded) = Default::default();
+    let shared = Shared { target, items, order, options, observer, next, done, violated, crowded };
     let results: Mutex<Vec<Option<CaseReport>>> = Mutex::new(vec![None; items.len()]);
     let keep = |place: usize, case: CaseReport| {
         results.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(case);
@@ -124,6 +139,9 @@ pub fn run(
         }
         shared.work(Some(first), &keep);
     });
+    if target.starts_processes && threads > 1 {
+        shared.play_crowded_alone(&keep);
+    }
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     let cases = results.into_iter().zip(items).map(|(case, item)| {
         case.unwrap_or_else(|| {
@@ -144,47 +162,131 @@ pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str
     Reporter { target, options }.report(item, &Played::new(verdict, Vec::new()), 0.0)
 }
 
+/// Roughly how long a scenario waits on real processes.
+fn likely_seconds(scenario: &Scenario) -> usize {
+    let of = |step: &Step| match step {
+        Step::Produce(produce) if produce.fate != ExpectedOutcome::Acknowledged => 6,
+        Step::Kill { .. } | Step::Pause { .. } | Step::Isolate { .. } | Step::Cut { .. } => 3,
+        Step::Stop { .. } | Step::Wipe { .. } | Step::Settle => 1,
+        _ => 0,
+    };
+    scenario.steps.iter().map(|line| of(&line.step)).sum()
+}
+
 struct Shared<'a> {
     target: &'a Target,
     items: &'a [Item],
+    /// The places of the items, in the order in which they start.
+    order: Vec<usize>,
     options: &'a Options,
     observer: &'a dyn Observer,
     next: AtomicUsize,
     done: AtomicUsize,
     violated: AtomicBool,
+    /// The places of the cases that got no system, or found the machine too slow.
+    crowded: Mutex<Vec<usize>>,
 }
 
 impl Shared<'_> {
+    fn goes_on(&self) -> bool {
+        self.observer.goes_on() && !(self.options.fail_fast && self.violated.load(Ordering::Relaxed))
+    }
+
     /// Plays cases until none are left.
-    fn work(&self, first: Option<Box<dyn Builder>>, keep: &dyn Fn(usize, CaseReport)) {
-        let mut builder = first.map(Ok);
-        while self.observer.goes_on() && !(self.options.fail_fast && self.violated.load(Ordering::Relaxed)) {
-            let place = self.next.fetch_add(1, Ordering::Relaxed);
-            let Some(item) = self.items.get(place) else { return };
-            let began = Instant::now();
-            let played = match builder.take().unwrap_or_else(|| self.target.builder()) {
-                Ok(usable) => {
-                    let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
-                    let how = if is_built_in { play::play_case } else { play };
-                    let (played, kept) = caught(how, &item.scenario, usable, self.options.seed);
-                    builder = kept.map(Ok);
-                    played
-                }
-                Err(because) => Played::new(play::Verdict::Inconclusive { because }, Vec::new()),
-            };
-            let reporter = Reporter { target: self.target, options: self.options };
-            let case = reporter.report(item, &played, began.elapsed().as_secs_f64());
-            if let Some(Ok(used)) = builder.as_ref().filter(|_| case.violates)
-                && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
-            {
-                self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
-                builder = None;
-            }
-            self.violated.fetch_or(case.violates, Ordering::Relaxed);
+    fn work(&self, mut builder: Option<Box<dyn Builder>>, keep: &dyn Fn(usize, CaseReport)) {
+        while self.goes_on() {
+            let Some(&place) = self.order.get(self.next.fetch_add(1, Ordering::Relaxed)) else { return };
+            let case = self.case(place, &mut builder);
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
             self.observer.played(&case, done, self.items.len());
             keep(place, case);
         }
+    }
+
+    /// Plays the cases again that the other systems may have kept from a verdict, as long as that helps.
+    fn play_crowded_alone(&self, keep: &dyn Fn(usize, CaseReport)) {
+        let places = std::mem::take(&mut *self.crowded.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut builder = None;
+        for place in places.into_iter().take_while(|_| self.goes_on()) {
+            let case = self.case(place, &mut builder);
+            let has_helped = case.verdict != Verdict::Inconclusive;
+            self.observer.played(&case, self.items.len(), self.items.len());
+            keep(place, case);
+            if !has_helped {
+                return;
+            }
+        }
+    }
+
+    fn case(&self, place: usize, builder: &mut Option<Box<dyn Builder>>) -> CaseReport {
+        let (item, began) = (&self.items[place], Instant::now());
+        let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
+        let (mut played, mut note) = self.play(item, is_built_in, builder);
+        let is_refused = matches!(played.verdict, play::Verdict::Skip { .. }) && played.scenes.is_empty();
+        let has_needs = |one: &dyn Builder| play::needs(&item.scenario).is_subset(&one.capabilities());
+        let mut reduced = None;
+        if is_refused
+            && is_built_in
+            && self.target.is_foreign
+            && builder.as_deref().is_some_and(has_needs)
+            && let Some(scenario) = one_node::reduced(&item.scenario)
+        {
+            let alone = Item { scenario, ..item.clone() };
+            let (again, its_note) = self.play(&alone, is_built_in, builder);
+            if !matches!(again.verdict, play::Verdict::Skip { .. }) || !again.scenes.is_empty() {
+                (played, note) = (again, its_note.or_else(|| Some("played on one node".to_owned())));
+                reduced = Some(alone);
+            }
+        }
+        let has_no_system =
+            matches!(played.verdict, play::Verdict::Inconclusive { .. }) && played.scenes.is_empty();
+        if has_no_system || timing::was_too_slow(&played.verdict) {
+            self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push(place);
+        }
+        let reporter = Reporter { target: self.target, options: self.options };
+        let mut case =
+            reporter.report(reduced.as_ref().unwrap_or(item), &played, began.elapsed().as_secs_f64());
+        case.because = case.because.or(note);
+        if let Some(used) = builder.as_ref().filter(|_| case.violates)
+            && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
+        {
+            self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
+            *builder = None;
+        }
+        self.violated.fetch_or(case.violates, Ordering::Relaxed);
+        case
+    }
+
+    /// Plays a case, twice if its failure may be due to timing. Also returns a note on an earlier attempt.
+    fn play(
+        &self,
+        Item { id, scenario, .. }: &Item,
+        is_built_in: bool,
+        kept: &mut Option<Box<dyn Builder>>,
+    ) -> (Played, Option<String>) {
+        let unplayed = |because| Played::new(play::Verdict::Inconclusive { because }, Vec::new());
+        let can = match kept.take().map_or_else(|| self.target.builder(), Ok) {
+            Ok(builder) => kept.insert(builder).capabilities(),
+            Err(because) => return (unplayed(because), None),
+        };
+        let how = if is_built_in { play::play_case } else { play };
+        let mut attempt = || match kept.take().map_or_else(|| self.target.builder(), Ok) {
+            Ok(builder) => {
+                let played;
+                (played, *kept) = caught(how, scenario, builder, self.options.seed);
+                played
+            }
+            Err(because) => unplayed(because),
+        };
+        if !timing::is_real_time(self.target, &can, scenario) || self.options.expected.contains_key(id) {
+            return (attempt(), None);
+        }
+        // One case at a time, a system that is known to be wrong would take twice as long for little.
+        let is_settled =
+            self.violated.load(Ordering::Relaxed) && self.target.threads(self.options.threads) == 1;
+        let doubts = is_built_in && scenario.about() != ScenarioKind::Quorum && !is_settled;
+        let (played, earlier) = timing::confirmed(doubts, attempt, |played| &mut played.verdict);
+        (played, earlier.map(|failure| format!("passed at the second attempt; the first ended at {failure}")))
     }
 }
 
@@ -209,7 +311,9 @@ impl Reporter<'_> {
             (play::Verdict::Skip { because }, _) => (Verdict::Skip, Some(because.clone())),
             (play::Verdict::Inconclusive { because }, _) => (Verdict::Inconclusive, Some(because.clone())),
         };
+        let clause = played.verdict.failure().and_then(|failure| failure.invariant.as_deref());
         let at_stake = match scenario.demand {
+            _ if clause.is_some_and(is_data_loss) => true,
             RequirementLevel::Must => true,
             RequirementLevel::Should => self.options.strict,
             RequirementLevel::Varies => false,

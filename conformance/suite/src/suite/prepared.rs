@@ -12,6 +12,8 @@ pub(super) struct TargetInfo {
     design: Mutex<Option<Design>>,
     /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
+    /// How many systems of a target of processes run at once.
+    pub(super) at_once: OnceLock<usize>,
 }
 
 impl TargetInfo {
@@ -80,6 +82,10 @@ impl Builder for Prepared {
 
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
         self.builder.fuzz(core, seed)
+    }
+
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.builder.at_once(asked)
     }
 
     fn design(&self) -> Design {

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use super::Observer;
 use super::prepared::{Prepared, TargetInfo};
 use crate::results::quoted;
 use crate::results::story::Subject;
@@ -119,12 +120,17 @@ pub struct Target {
     pub name: String,
     /// The enabled flaw.
     pub flaw: Option<String>,
-    /// How many cases it can play concurrently. 1 if systems share ports, processes or CPU time.
+    /// How many cases it can play concurrently. 1 if systems share ports, processes or CPU time. See also
+    /// [`threads`](Self::threads).
     pub at_once: usize,
     make: BuilderFactory,
     pub(super) knowledge: Arc<TargetInfo>,
     /// Whether its design must be calibrated. The designs of the models and the reference are known.
-    is_foreign: bool,
+    pub(super) is_foreign: bool,
+    /// See [`Self::of_processes`].
+    pub(crate) starts_processes: bool,
+    /// The value of `--threads`.
+    asked: Option<usize>,
 }
 
 impl Target {
@@ -136,7 +142,41 @@ impl Target {
         make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
     ) -> Self {
         let (name, at_once, make) = (name.into(), at_once.max(1), Arc::new(make));
-        Self { name, flaw: None, at_once, make, knowledge: Arc::default(), is_foreign: true }
+        let (knowledge, asked) = (Arc::default(), None);
+        Self { name, flaw: None, at_once, make, knowledge, is_foreign: true, starts_processes: false, asked }
+    }
+
+    /// Creates a target whose systems are processes that mostly wait. Its builders decide how many run at once
+    /// ([`Builder::at_once`]), and that may be more than there are cores.
+    pub fn of_processes(
+        name: impl Into<String>,
+        make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
+    ) -> Self {
+        Self { starts_processes: true, ..Self::new(name, 1, make) }
+    }
+
+    /// Records how many systems the user wants at once, for a target [of processes](Self::of_processes).
+    pub fn with_threads(self, asked: Option<usize>) -> Self {
+        Self { asked, ..self }
+    }
+
+    /// How many systems to run at once, given [`Options::threads`](super::Options::threads). For a target [of
+    /// processes](Self::of_processes) that is 1 until [`find_at_once`](Self::find_at_once) has been called.
+    pub fn threads(&self, threads: usize) -> usize {
+        self.knowledge.at_once.get().copied().unwrap_or(threads.min(self.at_once)).max(1)
+    }
+
+    /// Lets one of its builders decide how many systems run at once, unless that is known.
+    pub fn find_at_once(&self, builder: &mut dyn Builder, observer: &dyn Observer) {
+        if !self.starts_processes {
+            return;
+        }
+        self.knowledge.at_once.get_or_init(|| {
+            builder.at_once(self.asked).unwrap_or_else(|why| {
+                observer.note(&format!("playing one cluster at a time: {why}"));
+                1
+            })
+        });
     }
 
     /// The flags that select this target and a seed, for a command that repeats a run.

@@ -41,6 +41,7 @@ impl Quorum for Log {
         match value.as_str() {
             "panic" => panic!("an assertion"),
             "broken" => Err(Fault::Broken("it hangs".to_owned())),
+            "lose" => Err(Fault::Violated("kraft/safety/5: found no x; expected x".to_owned())),
             "refuse" => Err(Fault::Refused("no".to_owned())),
             "apply" => {
                 self.applied = 1;
@@ -93,6 +94,13 @@ fn nothing_begins_after_a_violation_if_that_is_wished() {
     assert_eq!(report.cases[2].because.as_deref(), Some("not started: an earlier case failed"));
     assert_eq!((report.cases[0].verdict, report.cases[1].violates), (Verdict::Fail, true));
     assert_eq!(report.outcome, Outcome::Violated);
+}
+
+#[test]
+fn lost_data_is_a_violation_at_any_level() {
+    let items = [item("T-01", "varies", "append n1 lose"), item("T-02", "varies", "append n1 refuse")];
+    let report = played(&items, &Options::default());
+    assert_eq!(verdicts(&report), [("T-01", Verdict::Fail, true), ("T-02", Verdict::Fail, false)]);
 }
 
 #[test]

@@ -56,6 +56,12 @@ pub trait Partitions {
     /// reports them.
     fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault>;
 
+    /// Why the last look at a node's partition, replica or offsets gave no value, to follow the node's name:
+    /// `responds to Fetch with CORRUPT_MESSAGE`.
+    fn last_error(&mut self, _node: Member) -> Option<String> {
+        None
+    }
+
     /// Returns why a topic may legitimately have lost acknowledged records, if the target can tell: more
     /// replicas lost unflushed data than the protocol tolerates.
     fn lost_by_right(&mut self, _topic: &str) -> Option<String> {

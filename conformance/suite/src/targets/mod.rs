@@ -168,6 +168,15 @@ pub trait Builder {
         design::Design::default()
     }
 
+    /// How many of its systems can run at once on this machine, each with its own builder. `asked` is the user's
+    /// wish. Called at most once, and only for a [`Target::of_processes`](crate::suite::Target::of_processes).
+    ///
+    /// # Errors
+    /// Why its systems would disturb each other. They then run one at a time.
+    fn at_once(&mut self, _asked: Option<usize>) -> Result<usize, String> {
+        Ok(1)
+    }
+
     /// Returns a reason if further cases would only repeat the last failure. A run then skips them.
     fn unusable(&self) -> Option<String> {
         None

@@ -41,6 +41,9 @@ const HEADS: [(u8, u8, u8, u8, Loss); 14] = [
     (1, 1, 1, 1, Loss::OnRequest),
 ];
 
+/// For products that have only one node. The last of [`HEADS`] lets its topic lose records.
+const LONE_BROKER: (u8, u8, u8, u8, Loss) = (1, 1, 1, 1, Loss::Nothing);
+
 /// The search domain for clusters.
 #[derive(Debug, Clone, Copy)]
 pub struct Clusters;
@@ -50,7 +53,8 @@ impl Domain for Clusters {
         if !can.contains(&Capability::Cluster) {
             return Err(Capability::Cluster);
         }
-        let heads = HEADS.iter().map(|&(nodes, controllers, replicas, min_isr, loss)| {
+        let lone = (!can.contains(&Capability::BrokersAlone)).then_some(&LONE_BROKER);
+        let heads = HEADS.iter().chain(lone).map(|&(nodes, controllers, replicas, min_isr, loss)| {
             let controllers = if can.contains(&Capability::BrokersAlone) { controllers } else { nodes };
             let steps = vec![Line { line: 0, step: steps::produce(None, Acks::All, 1) }];
             Scenario { steps, ..steps::head(nodes, controllers, replicas, min_isr, loss) }
@@ -86,7 +90,8 @@ impl Domain for Clusters {
             Act::Consumed(consumed) => !consumed.records.is_empty(),
             _ => false,
         });
-        Run { verdict: played.verdict, committed, ..schedule.run }
+        let scenes = if played.verdict.failure().is_some() { played.scenes } else { Vec::new() };
+        Run { verdict: played.verdict, committed, scenes, ..schedule.run }
     }
 }
 

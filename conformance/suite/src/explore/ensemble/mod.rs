@@ -89,7 +89,8 @@ impl Domain for Ensembles {
         job.after.iter().for_each(|step| walk.take(step.clone()));
         walk.schedule.finish();
         walk.note_transitions();
-        Run { verdict: walk.schedule.verdict, steps: walk.schedule.taken, ..walk.run }
+        let scenes = walk.schedule.scenes_of_failure();
+        Run { verdict: walk.schedule.verdict, steps: walk.schedule.taken, scenes, ..walk.run }
     }
 }
 

@@ -77,9 +77,10 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
             }
         }
         take(&mut player, &mut run, job.after.clone())?;
-        player.finish()
+        player.finish().inspect_err(|_| player.record(None))
     };
     run.verdict = play().err().unwrap_or(Verdict::Pass);
+    run.scenes = player.scenes_of_failure(&run.verdict);
     run
 }
 
@@ -94,6 +95,7 @@ fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verd
         let line = Line { line: 0, step };
         let taken = player.take(&line);
         if taken != Ok(false) {
+            player.record(Some(&line.step));
             run.steps.push(line.step);
             run.states.push((hash(&player.outline()), run.steps.len()));
         }

@@ -113,7 +113,7 @@ impl Domain for Quorums {
         let committed = session.members().iter().any(has_committed);
         let Coverage { states, mut classes } = coverage;
         classes.extend(unchecked.map(|why| (format!("{UNCHECKED}{why}"), steps.len())));
-        Run { verdict, steps, states, classes, next, committed }
+        Run { verdict, steps, states, classes, next, committed, scenes: Vec::new() }
     }
 }
 

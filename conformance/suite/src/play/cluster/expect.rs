@@ -1,10 +1,11 @@
 //! Checks expectations about a cluster.
 
 use super::{Player, REQUEST};
-use crate::play::environment::{HasEnvironment, met, not_yet, retried};
+use crate::checks::isr::safety::FinalRead;
+use crate::play::environment::{HasEnvironment, met, not_yet, polled, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, NodeRef, PartitionExpectation};
+use crate::scenario::{Content, Expectation, Member, NodeRef, OfTopic, PartitionExpectation};
 use crate::targets::cluster::PartitionView;
 use crate::wording::{names, names_or, prefixed, when};
 
@@ -24,7 +25,14 @@ impl Player {
                     }
                     other => other.clone(),
                 };
-                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &condition, of.at))
+                let watched = self
+                    .wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &condition, of.at));
+                match watched {
+                    Err(end @ End::Wrong { .. }) if self.has_lost_what_it_expects(of)? => {
+                        Err(end.violating(FinalRead::CLAUSE))
+                    }
+                    watched => watched,
+                }
             }
             Expectation::Controller { node, not } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;
@@ -41,6 +49,27 @@ impl Player {
             }
             _ => Err(super::super::steps::wrong("an expectation of quorums", "one of clusters")),
         }
+    }
+
+    /// Whether the leader serves a topic without an acknowledged record that the case expects. That is a
+    /// violation even if the rest of the case is no MUST. A simulated target has its own checks for it.
+    fn has_lost_what_it_expects(&mut self, of: &OfTopic) -> Result<bool, End> {
+        let PartitionExpectation::Reads(Content::Is(values) | Content::Has(values)) = &of.sight else {
+            return Ok(false);
+        };
+        if self.is_must || self.is_simulated || polled(self.consume(&of.topic, None))?.is_err() {
+            return Ok(false);
+        }
+        let read = self.history.last_read(&of.topic);
+        Ok(values.iter().any(|value| self.history.is_acknowledged(&of.topic, value) && !read.contains(value)))
+    }
+
+    /// Describes a node that gives no value for `what`, with the cause if the target knows it.
+    fn silent(&mut self, node: Member, what: &str) -> Result<String, End> {
+        Ok(match self.partitions()?.last_error(node) {
+            Some(error) => format!("{node}, which {error} when asked for {what}"),
+            None => format!("{node}, which does not report {what}"),
+        })
     }
 
     /// Checks a partition once.
@@ -72,13 +101,12 @@ impl Player {
                     return Err(not_yet("no node that runs", format!("{topic} {expectation}")));
                 }
                 for node in nodes {
-                    let view = self.partitions()?.partition(node, topic)?;
-                    if !view.as_ref().is_some_and(|view| self.is_like(view, expectation)) {
-                        return Err(not_yet(
-                            partition_text(node, topic, view.as_ref()),
-                            format!("{topic} {expectation}"),
-                        ));
-                    }
+                    let found = match self.partitions()?.partition(node, topic)? {
+                        Some(view) if self.is_like(&view, expectation) => continue,
+                        Some(view) => partition_text(node, topic, &view),
+                        None => self.silent(node, &format!("the leader of {topic}"))?,
+                    };
+                    return Err(not_yet(found, format!("{topic} {expectation}")));
                 }
                 Ok(())
             }
@@ -100,7 +128,10 @@ impl Player {
         };
         let view = self.partitions()?.replica(node, topic)?.unwrap_or_default();
         let value = if what == "log end" { view.log_end } else { view.high_watermark };
-        let found = format!("{} as the {what} of {topic} at {node}", names_or(value, "no"));
+        let found = match value {
+            Some(value) => format!("{value} as the {what} of {topic} at {node}"),
+            None => self.silent(node, &format!("the {what} of {topic}"))?,
+        };
         met(value == Some(offset), found, offset.to_string())
     }
 
@@ -170,10 +201,9 @@ impl Player {
 }
 
 /// Describes a node's view of a partition.
-fn partition_text(node: Member, topic: &str, view: Option<&PartitionView>) -> String {
-    let Some(view) = view else { return format!("{node}, which says nothing of {topic}") };
+fn partition_text(node: Member, topic: &str, view: &PartitionView) -> String {
     let leader = view.leader.map_or_else(|| "no leader".to_owned(), |leader| format!("leader {leader}"));
     let elr = if view.elr.is_empty() { String::new() } else { format!(", ELR {}", names(&view.elr)) };
-    let (epoch, isr) = (view.leader_epoch, names(&view.isr));
+    let (epoch, isr) = (view.leader_epoch, names_or(&view.isr, "empty"));
     format!("{topic} with {leader} in epoch {epoch}, ISR {isr}{elr}, as {node} says")
 }

@@ -153,6 +153,11 @@ impl History {
         self.topics.get(topic).and_then(|topic| topic.last).map_or(0, |last| last + 1)
     }
 
+    /// Whether a record was acknowledged with acks=all.
+    pub(super) fn is_acknowledged(&self, topic: &str, value: &Value) -> bool {
+        self.topics.get(topic).and_then(|topic| topic.sent.get(value)).is_some_and(|sent| sent.at.is_some())
+    }
+
     /// The values most recently read from a topic.
     pub fn last_read(&self, topic: &str) -> Vec<Value> {
         let read = self.topics.get(topic).map(|topic| topic.read.iter().map(|(_, value)| value.clone()));

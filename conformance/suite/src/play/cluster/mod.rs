@@ -34,7 +34,9 @@ use super::environment::{Environment, HasEnvironment, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
 use crate::checks::isr::safety::FinalRead;
-use crate::scenario::{Line, Member, MessageSelector, NodeRef, PartitionExpectation, Scenario, Step};
+use crate::scenario::{
+    Line, Member, MessageSelector, NodeRef, PartitionExpectation, RequirementLevel, Scenario, Step,
+};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
 use history::History;
@@ -113,6 +115,8 @@ struct Player {
     controllers: Vec<Member>,
     /// Whether time is frozen between requests, so that a view shows one instant.
     is_simulated: bool,
+    /// Whether any failure of the scenario is a violation.
+    is_must: bool,
     /// The last view.
     seen: View,
     /// Nodes whose process has ever stopped.
@@ -132,6 +136,7 @@ impl Player {
         Self {
             controllers: controllers.clone(),
             is_simulated: system.clock().is_some_and(|clock| clock.elapsed().is_some()),
+            is_must: scenario.demand == RequirementLevel::Must,
             seen: View::default(),
             restarted: BTreeSet::new(),
             watched: Vec::new(),

@@ -59,7 +59,8 @@ impl Player {
                 met(role == Role::Follower && agreed == *leader, found, format!("{node} to follow {leader}"))
             }),
             Expectation::Epoch { node, epoch } => self.wait(|player| {
-                let found = player.servers()?.server(*node)?.map_or(0, |view| view.epoch());
+                let silent = || not_yet(format!("{node}, which does not respond"), epoch.to_string());
+                let found = player.servers()?.server(*node)?.ok_or_else(silent)?.epoch();
                 met(found == *epoch, format!("{node} in epoch {found}"), epoch.to_string())
             }),
             Expectation::NoLeader => self.wait(|player| {
@@ -228,7 +229,7 @@ fn is_like(
     };
     let found = match (expectation, znode) {
         (EnsembleExpectation::Children { .. }, Some(znode)) => {
-            format!("{path} with the children {} at {node}", znode.children.join(" "))
+            format!("{path} with the children {} at {node}", names_or(&znode.children, "none"))
         }
         _ => format!("{path} {} at {node}", znode_text(znode)),
     };

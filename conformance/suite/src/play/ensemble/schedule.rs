@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::{Player, View};
 use crate::play::environment::HasEnvironment;
 use crate::play::held_messages::HoldsMessages;
-use crate::play::{Act, BEGINNING, End, OnlineRun, Played, Verdict, caught, open, verdict};
+use crate::play::{Act, BEGINNING, End, OnlineRun, Played, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{
     Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, NodeRef, Role,
     Scenario, Step,
@@ -27,7 +27,7 @@ const PAUSES_MAX: usize = 30;
 pub(crate) struct Schedule {
     pub(super) player: Player,
     observers: Vec<Member>,
-    /// Whether scenes are recorded for a story.
+    /// Whether every step gets a scene. A search records only those that it takes in real time.
     records: bool,
     restarted: BTreeSet<Member>,
     pub(super) isolated: BTreeSet<Client>,
@@ -106,6 +106,11 @@ impl Schedule {
         });
     }
 
+    /// Takes the recorded scenes, if the run has failed.
+    pub(crate) fn scenes_of_failure(&mut self) -> Vec<Scene> {
+        self.player.environment.scenes_of_failure(&self.verdict)
+    }
+
     /// Repairs all faults and requires progress.
     pub(crate) fn finish(&mut self) {
         self.phase("in the end all is healed, and the service recovers", Self::recover);
@@ -125,6 +130,7 @@ impl Schedule {
             return;
         }
         self.transitions.clear();
+        let taken = self.taken.len();
         let result = caught(|| {
             let result = act(self);
             let looked = if matches!(line.step, Step::Hold(_)) { Ok(()) } else { self.look() };
@@ -134,7 +140,8 @@ impl Schedule {
             self.verdict = verdict(line, end);
         }
         self.acts = std::mem::take(&mut self.player.environment.acts);
-        if self.records {
+        let matters = self.taken.len() > taken || self.verdict != Verdict::Pass;
+        if self.records || !self.player.is_simulated && matters {
             let scene = self.player.environment.scene(&line.step);
             (scene.acts, scene.ensemble) = (self.acts.clone(), Some(self.view.clone()));
         }

@@ -353,7 +353,9 @@ impl StepJudge {
         let acknowledges = node.wiped.is_none() && !joined;
         match selector.kind {
             Kind::Flush => node.flushing = true,
-            Kind::VoteAnswer if sender.voted == Some(selector.to) => {
+            Kind::VoteAnswer
+                if self.can.contains(&Capability::Votes) && sender.voted == Some(selector.to) =>
+            {
                 node.vote = Some((sender.epoch, selector.to))
             }
             Kind::Position if acknowledges && follows => {

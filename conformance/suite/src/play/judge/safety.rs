@@ -80,14 +80,23 @@ impl StepJudge {
         disk.zip(state.entry(offset)).is_some_and(|(disk, entry)| !disk.holds(offset, entry))
     }
 
-    fn voting(&self, Transition { node, before, after, .. }: &Transition) -> Result<(), Violation> {
+    fn voting(&self, Transition { node, trigger, before, after, .. }: &Transition) -> Result<(), Violation> {
         let epoch = after.epoch;
-        let voted = if after.role == Role::Leader { Some(*node) } else { after.voted };
+        let reported = after.voted.filter(|_| self.can(Capability::Votes));
+        let voted = if after.role == Role::Leader { Some(*node) } else { reported };
         let Some(candidate) = voted.filter(|_| (before.epoch, before.voted) != (epoch, voted)) else {
             return Ok(());
         };
         // Some libraries store the epoch's leader as their vote, which cannot elect anyone else.
         if self.leaders.get(&epoch).is_some_and(|(leader, _)| *leader == candidate) {
+            return Ok(());
+        }
+        // openraft stores the later vote that it sees in a refusal. Nobody asked for it, so nobody counts it.
+        let is_response = |stamp: &Stamp| matches!(stamp.selector.kind, Kind::VoteAnswer | Kind::Position);
+        if candidate != *node
+            && !self.is_kraft()
+            && matches!(trigger, Trigger::Message(it) if is_response(it))
+        {
             return Ok(());
         }
         let earlier_vote = self.vote(*node);

@@ -177,3 +177,21 @@ fn records_of_a_deposed_leader_change_nothing() {
     assert_eq!(stage.canvass(3, 2, &[2]), None);
     assert_eq!(stage.tell(Kind::Records, 1, 2, log(&[1])), Some("kraft/fetch/2"));
 }
+
+#[test]
+fn vote_that_is_only_copied_from_a_refusal_or_not_declared_is_no_grant() {
+    // n3 has the later record, and stores a vote for the candidate n1.
+    let stored_after = |kind, declares_votes: bool| {
+        let mut stage = Stage::of(3);
+        stage.judge.can.retain(|one| declares_votes || *one != Capability::Votes);
+        assert_eq!(stage.elect(2, 1, &[3]), None);
+        assert_eq!(stage.set(2, log(&[1])), None);
+        assert_eq!(stage.tell(Kind::Records, 2, 3, log(&[1])), None);
+        assert_eq!(stage.canvass(1, 2, &[]), None);
+        stage.tell(kind, 1, 3, |view| (view.epoch, view.voted) = (2, Some(Member(1))))
+    };
+    assert_eq!(stored_after(Kind::Vote, true), Some("kraft/vote/2"));
+    assert_eq!(stored_after(Kind::Vote, false), None);
+    assert_eq!(stored_after(Kind::VoteAnswer, true), None);
+    assert_eq!(stored_after(Kind::Position, true), None);
+}

@@ -157,6 +157,18 @@ impl Player {
         ]
     }
 
+    /// Takes the recorded scenes, if the run has failed.
+    pub(crate) fn scenes_of_failure(&mut self, verdict: &Verdict) -> Vec<super::Scene> {
+        self.environment.scenes_of_failure(verdict)
+    }
+
+    /// Records the scene of a step that a search took. A run in simulated time can be replayed instead.
+    pub(crate) fn record(&mut self, step: Option<&Step>) {
+        if !self.is_simulated {
+            self.scene(step.map_or_else(|| AT_THE_END.to_owned(), Step::to_string));
+        }
+    }
+
     fn scene(&mut self, step: impl ToString) {
         let view = |status: &Status| NodeView {
             role: if status.leads { Role::Leader } else { Role::Follower },

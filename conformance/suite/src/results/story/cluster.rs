@@ -97,9 +97,10 @@ fn late(members: &[Member], step: &Does) -> Option<Event> {
     Some(Event::Note { lane: lane_of(members, selector.to), mark: Mark::Plain, text })
 }
 
-/// Returns the event for a client's request and its response.
+/// Returns the event for a client's request and its response. A read from a given node is in that node's lane.
 fn client(members: &[Member], act: &Act) -> Option<Event> {
     let note = |mark: Mark, text: String| Some(Event::Note { lane: members.len(), mark, text });
+    let at = |node: Member, text: String| Some(super::note(lane_of(members, node), Mark::Plain, text));
     match act {
         Act::Produced(produced) => {
             let mark = match produced.outcome {
@@ -115,12 +116,12 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
         }
         Act::Consumed(consumed) => {
             let values = names_or(consumed.records.iter().map(|(_, value)| value), "nothing");
-            note(
-                Mark::Plain,
-                format!("read {values} from {}{}", consumed.topic, prefixed(" at ", consumed.at)),
-            )
+            match consumed.at {
+                Some(node) => at(node, format!("serves {values} from {}", consumed.topic)),
+                None => note(Mark::Plain, format!("read {values} from {}", consumed.topic)),
+            }
         }
-        Act::Asked(exchange) => note(Mark::Plain, format!("{} {}", exchange.node, super::probe(exchange))),
+        Act::Asked(exchange) => at(exchange.node, super::probe(exchange)),
         _ => None,
     }
 }

@@ -66,6 +66,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     let failure = played.verdict.failure();
     if let (Some(last), Some(failure)) = (drafts.last_mut(), failure) {
         last.is_quiet = false;
+        last.about = lane_named_in(&failure.found, &lanes).unwrap_or(last.about);
         // A note is shown after its lane's name.
         let name = lanes.get(last.about).map(|lane| format!("{} ", lane.name)).unwrap_or_default();
         let text = match failure.found.strip_prefix(&name) {
@@ -97,6 +98,13 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
         lanes,
         loop_to: None,
     }
+}
+
+/// The lane that a finding is about: the one that it begins with, or else the one after "at" or "by".
+fn lane_named_in(found: &str, lanes: &[Lane]) -> Option<usize> {
+    let words: Vec<&str> = found.split(' ').map(|word| word.trim_end_matches([',', ':', ';'])).collect();
+    let places = words.windows(2).filter(|pair| matches!(pair[0], "at" | "by")).map(|pair| &pair[1]);
+    words.first().into_iter().chain(places).find_map(|word| lanes.iter().position(|lane| lane.name == *word))
 }
 
 /// Splits a finding at word boundaries into notes short enough for a diagram to show in full.
@@ -133,4 +141,18 @@ fn lane_view(up: bool, role: &str) -> LaneView {
 /// The target's own message in brackets, if it gave one.
 fn bracketed(message: &str) -> String {
     if message.is_empty() { String::new() } else { format!(" ({message})") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finding_is_drawn_at_the_node_that_it_is_about() {
+        let lanes = ["n1", "n2", "n3"].map(|name| Lane { name: name.to_owned(), kind: LaneKind::Node });
+        let lane = |found| lane_named_in(found, &lanes);
+        assert_eq!(lane("n3, which follows n1"), Some(2));
+        assert_eq!(lane("/a with the value n1 at n2"), Some(1));
+        assert_eq!(lane("t with leader n2, read at offset 1"), None);
+    }
 }

@@ -74,6 +74,7 @@ fn node_change(step: &Does) -> Option<(NodeRef, Mark, String)> {
         Does::Live(LiveStep::Reconfigure { voters, at }) => {
             ((*at)?, Mark::Append, format!("is asked for the voters {}", names(voters)))
         }
+        Does::Live(LiveStep::Read { at }) => (*at, Mark::Plain, "is asked for a read".to_owned()),
         Does::Live(LiveStep::Transfer { from, to }) => {
             (*from, Mark::Plain, format!("is asked to hand over to {to}"))
         }

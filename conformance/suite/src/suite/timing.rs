@@ -1,0 +1,170 @@
+//! Keeps a slow machine from failing a system that runs in real time.
+//!
+//! Such a system may miss a deadline, or leave the course that a case assumes because one of its own timeouts
+//! expires. A failure of that kind counts only if the machine was not slow. An unmet expectation of a cluster
+//! or an ensemble must also occur twice. A broken safety property always counts.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+use super::Target;
+use crate::play::{Failure, Verdict, live};
+use crate::scenario::{Scenario, ScenarioKind};
+use crate::targets::Capability;
+
+/// A thread that wakes this much too late shows a stall. The launch files have timeouts from half a second.
+const STALL: Duration = Duration::from_millis(500);
+const NAP: Duration = Duration::from_millis(50);
+
+/// A machine is overloaded if a busy thread gets less than this percentage of a core.
+const SHARE_MIN: u128 = 33;
+const SAMPLE: Duration = Duration::from_millis(200);
+
+/// How a verdict that the machine's slowness prevented begins.
+const SLOW: &str = "the machine was too slow";
+
+/// Two candidates believe that they lead if one is not scheduled in time to give up.
+const RELIES_ON_CLOCKS: &str = "zk-election/safety/2";
+
+/// Whether the target plays this scenario in real time.
+pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
+    target.is_foreign
+        && (scenario.about() != ScenarioKind::Quorum || scenario.is_live() && !live::is_simulated(can))
+}
+
+/// Whether playing again on a calmer machine may give a verdict.
+pub(super) fn was_too_slow(verdict: &Verdict) -> bool {
+    matches!(verdict, Verdict::Inconclusive { because } if because.starts_with(SLOW))
+}
+
+/// Plays once, and again if the failure may be due to timing. `doubts_expectations` asks for that even on a
+/// calm machine. If the second attempt passes, also returns the first one's failure.
+pub(crate) fn confirmed<T>(
+    doubts_expectations: bool,
+    attempt: impl FnMut() -> T,
+    verdict: fn(&mut T) -> &mut Verdict,
+) -> (T, Option<Failure>) {
+    confirmed_under(overload, doubts_expectations, attempt, verdict)
+}
+
+fn confirmed_under<T>(
+    mut overload: impl FnMut() -> Option<String>,
+    doubts_expectations: bool,
+    mut attempt: impl FnMut() -> T,
+    verdict: fn(&mut T) -> &mut Verdict,
+) -> (T, Option<Failure>) {
+    let (mut first, stall) = watched(&mut attempt);
+    let Some(failure) = verdict(&mut first).failure().filter(|it| depends_on_timing(it)).cloned() else {
+        return (first, None);
+    };
+    let load = overload();
+    let is_expectation = failure.invariant.is_none();
+    let slowness = stall.or_else(|| load.clone());
+    if slowness.is_none() && !(doubts_expectations && is_expectation) {
+        return (first, None);
+    }
+    let (mut second, stall) = watched(&mut attempt);
+    let excused = match verdict(&mut second) {
+        Verdict::Pass if is_expectation => return (second, Some(failure)),
+        // The clause may be broken only now and then.
+        Verdict::Pass => {
+            slowness.map(|slowness| format!("{failure}, once and not again; {SLOW}: {slowness}"))
+        }
+        Verdict::Fail(again) if depends_on_timing(again) => {
+            stall.or(load).or_else(overload).map(|slowness| format!("{SLOW}: {slowness}. {again}"))
+        }
+        _ => None,
+    };
+    if let Some(because) = excused {
+        *verdict(&mut second) = Verdict::Inconclusive { because };
+    }
+    (second, None)
+}
+
+fn depends_on_timing(failure: &Failure) -> bool {
+    let mut after_within = failure.expected.split("within ").skip(1);
+    let has_deadline = after_within.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    has_deadline || failure.invariant.as_ref().is_none_or(|clause| clause == RELIES_ON_CLOCKS)
+}
+
+/// Also describes the longest stall during `work`, if there was one.
+fn watched<T>(work: impl FnOnce() -> T) -> (T, Option<String>) {
+    std::thread::scope(|scope| {
+        let (working, ended) = channel::<()>();
+        let watcher = scope.spawn(move || {
+            let (mut longest, mut last) = (Duration::ZERO, Instant::now());
+            loop {
+                let is_over = ended.recv_timeout(NAP) != Err(RecvTimeoutError::Timeout);
+                let now = Instant::now();
+                longest = longest.max((now - std::mem::replace(&mut last, now)).saturating_sub(NAP));
+                if is_over {
+                    return longest;
+                }
+            }
+        });
+        let done = work();
+        drop(working);
+        let stall = watcher.join().ok().filter(|longest| *longest >= STALL);
+        (done, stall.map(|stall| format!("it stood still for {:.1} s", stall.as_secs_f64())))
+    })
+}
+
+/// Spins for a moment, and describes the load if this thread was mostly not running.
+fn overload() -> Option<String> {
+    /// A longer gap between two readings of the clock means that another thread ran.
+    const GAP: Duration = Duration::from_micros(200);
+    let began = Instant::now();
+    let (mut last, mut running) = (began, Duration::ZERO);
+    while last - began < SAMPLE {
+        let now = Instant::now();
+        running += Some(now - last).filter(|gap| *gap < GAP).unwrap_or_default();
+        last = now;
+    }
+    let share = 100 * running.as_micros() / (last - began).as_micros();
+    (share < SHARE_MIN).then(|| format!("a busy thread got {share} % of a core"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failing(expected: &str, clause: Option<&str>) -> Verdict {
+        let (step, found, invariant) = ("s".to_owned(), "f".to_owned(), clause.map(str::to_owned));
+        Verdict::Fail(Failure { line: 1, step, found, expected: expected.to_owned(), invariant })
+    }
+
+    /// The verdict after these attempts, all of which must be made.
+    fn after(is_overloaded: bool, attempts: &[&Verdict]) -> Verdict {
+        let mut attempts = attempts.iter().copied().cloned();
+        let overload = || is_overloaded.then(|| "overloaded".to_owned());
+        let attempt = || attempts.next().expect("no further attempt");
+        let (verdict, _) = confirmed_under(overload, true, attempt, |verdict| verdict);
+        assert_eq!(attempts.next(), None);
+        verdict
+    }
+
+    #[test]
+    fn broken_safety_property_counts_at_once_on_any_machine() {
+        let broken = failing("a high watermark within the log", Some("isr/commit/1"));
+        assert_eq!(after(true, &[&broken]), broken);
+        assert_eq!(after(true, &[&failing("t leader n2", None), &broken]), broken);
+    }
+
+    #[test]
+    fn expectation_must_fail_twice_on_a_calm_machine() {
+        let unmet = failing("t leader n2, within 60 s", None);
+        assert_eq!(after(false, &[&unmet, &unmet]), unmet);
+        assert_eq!(after(false, &[&unmet, &Verdict::Pass]), Verdict::Pass);
+        assert!(was_too_slow(&after(true, &[&unmet, &unmet])));
+    }
+
+    #[test]
+    fn missed_deadline_of_a_clause_is_never_a_pass() {
+        let late = failing("all that was acknowledged, within 60 s", Some("isr/safety/4"));
+        assert_eq!(after(false, &[&late]), late);
+        for second in [&late, &Verdict::Pass] {
+            assert!(matches!(after(true, &[&late, second]), Verdict::Inconclusive { .. }));
+        }
+    }
+}
