@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::{command, contains, ends, fed, scratch, text, utf8};
@@ -47,6 +47,37 @@ fn slow_launch_files_pass_as_they_are_written() {
     for (kind, case) in [("kafka-broker", "IC-01"), ("zookeeper-service", "ZE-01")] {
         contains(&try_as_printed(&scratch(kind), &["--kind", kind], case), &["1 pass: holds"]);
     }
+}
+
+/// Writes the starter of a Python library, with one line replaced, and runs the suite on it.
+fn python_library_with(line: &str, replacement: &str, flags: &[&str]) -> (PathBuf, String) {
+    let directory = scratch("changed");
+    ends(0, &["conformance", "init", utf8(&directory), "--kind", "raft-library", "--language", "python"]);
+    let adapter = fs::read_to_string(directory.join("adapter.py")).unwrap();
+    assert!(adapter.contains(line));
+    fs::write(directory.join("adapter.py"), adapter.replace(line, replacement)).unwrap();
+    let mut suite = command(&["conformance", "--target", "exec:python3 adapter.py"]);
+    let output = text(&suite.args(flags).current_dir(&directory).output().unwrap());
+    (directory, output)
+}
+
+#[test]
+fn exception_in_an_adapter_is_named_and_no_violation() {
+    let (_, output) = python_library_with("self.cuts.clear()", "raise KeyError('oops')", &["LV-01"]);
+    contains(&output, &["KeyError('oops')", "1 inconclusive: incomplete"]);
+}
+
+#[test]
+fn failure_that_does_not_replay_is_drawn_as_it_happened() {
+    let line = "leads, term = self.running[name].status()  # YOURS";
+    let once = r#"
+        if name == "n2" and len(self.applied[name]) > 1 and not __import__("os").path.exists("once"):
+            open("once", "w").close()
+            self.applied[name][0] = "forged""#;
+    let flags = ["search-quorums", "--shrink-runs", "0", "--svg", "failure.svg"];
+    let (directory, output) = python_library_with(line, &format!("{line}{once}"), &flags);
+    contains(&output, &["FAIL  search-quorums", "but not when it was replayed", "draw it"]);
+    contains(&fs::read_to_string(directory.join("failure.svg")).unwrap(), &["forged"]);
 }
 
 #[test]

@@ -167,6 +167,18 @@ fn clusters_run_at_once_unless_they_would_share_something() {
     );
 }
 
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_error_code_is_named_in_place_of_a_missing_offset() {
+    let (home, target) = write(REFERENCE);
+    let scenario = home.join("no-replica.scenario");
+    // After a fault the suite no longer tests whether a node reports its offsets.
+    let steps = "pause n2; resume n2\ncreate t on n1\nexpect t high-watermark 0 at n2";
+    fs::write(&scenario, format!("title: t\ncluster: n1 n2\nwithin: 5s\n{steps}\n")).expect("a scenario");
+    let output = text_of(&mut command(&["replay", utf8(&scenario), "--target", &target]));
+    contains(&output, &["n2, which responds to Fetch with NOT_LEADER_OR_FOLLOWER"]);
+}
+
 /// A `highwater launch` process and its responses.
 struct Launcher(Child, BufReader<ChildStdout>);
 
@@ -259,4 +271,12 @@ fn slow_adapter_that_only_injects_faults_passes_a_case_of_failover() {
         &["\"do\":\"brokers\"", "\"do\":\"kill\"", " 0 do not"],
     );
     contains(&ends(0, &["conformance", "--target", &format!("exec:{adapter}"), "IC-01"]), &["1 pass"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_lone_broker_gets_a_search_and_the_cases_that_need_no_other_node() {
+    let (_, target) = write(format!("nodes = 1\n{REFERENCE}"));
+    let output = ends(0, &["conformance", "--target", &target, "RQ-04", "search-clusters"]);
+    contains(&output, &["played on one node", "8 schedules", "2 pass: holds"]);
 }

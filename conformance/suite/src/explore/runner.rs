@@ -51,13 +51,13 @@ pub fn run(
         return Ok(explored);
     }
     let mut first = target.builder()?;
-    let can = first.capabilities();
+    let (name, can) = (first.name(), first.capabilities());
     target.find_at_once(first.as_mut(), observer);
     drop(first);
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner = Runner { target, plan, options, observer, can, is_live, is_simulated, is_dynamic };
+    let runner = Runner { target, plan, options, observer, name, can, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -98,6 +98,8 @@ pub(super) struct Runner<'a> {
     pub(super) plan: &'a Plan,
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
+    /// The target's own name, as in the skips of the written cases.
+    name: String,
     can: BTreeSet<Capability>,
     /// Whether the target supports only the live level.
     is_live: bool,
@@ -214,7 +216,7 @@ impl Runner<'_> {
         let starts: Vec<Job> = match self.heads(kind) {
             Ok(heads) => heads.iter().map(Job::of).collect(),
             Err(lacks) => {
-                search.tally.lacks = Some(format!("{} has no {lacks}", self.target.name));
+                search.tally.lacks = Some(format!("{} has no {lacks}", self.name));
                 return "0 schedules".to_owned();
             }
         };

@@ -4,33 +4,33 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::results::{CaseReport, group};
+use crate::targets::Capability;
 use crate::wording::names;
 
 /// More cases than this are named by group.
 const NAMED_MAX: usize = 12;
 
-/// Groups cases by their reason, the most frequent first. Among many, only the first missing capability counts.
-pub(super) fn by_reason<'a>(cases: &[&'a CaseReport]) -> Vec<(&'a str, Vec<&'a CaseReport>)> {
-    let mut reasons: BTreeMap<&str, Vec<&CaseReport>> = BTreeMap::new();
+/// Groups cases by their reason, the most frequent first. Among many, only one missing capability counts.
+pub(super) fn by_reason<'a>(cases: &[&'a CaseReport]) -> Vec<(String, Vec<&'a CaseReport>)> {
+    let mut reasons: BTreeMap<String, Vec<&CaseReport>> = BTreeMap::new();
     for case in cases {
         let reason = case.because.as_deref().unwrap_or("");
-        let reason = if cases.len() > NAMED_MAX { with_first_capability(reason) } else { reason };
-        reasons.entry(reason).or_default().push(case);
+        let shorter = with_one_capability(reason).filter(|_| cases.len() > NAMED_MAX);
+        reasons.entry(shorter.unwrap_or_else(|| reason.to_owned())).or_default().push(case);
     }
     let mut reasons = Vec::from_iter(reasons);
     reasons.sort_by_key(|(_, cases)| Reverse(cases.len()));
     reasons
 }
 
-/// Shortens `t has no quorum, timers` to `t has no quorum`.
-fn with_first_capability(reason: &str) -> &str {
-    let Some((_, missing)) = reason.rsplit_once(" has no ") else { return reason };
-    match missing.split_once(", ") {
-        Some((_, others)) if !missing.split(", ").any(|one| one.contains(' ')) => {
-            &reason[..reason.len() - others.len() - ", ".len()]
-        }
-        _ => reason,
-    }
+/// Shortens `t has no timers, quorum` to `t has no quorum`. The kind of system is kept, or else the first.
+fn with_one_capability(reason: &str) -> Option<String> {
+    let (target, missing) = reason.rsplit_once(" has no ")?;
+    let missing: Vec<&str> = missing.split(", ").collect();
+    let kinds = [Capability::Quorum, Capability::Live, Capability::Cluster, Capability::Ensemble];
+    let kind = kinds.map(Capability::word).into_iter().find(|kind| missing.contains(kind));
+    let is_list = missing.iter().all(|one| !one.contains(' '));
+    is_list.then(|| format!("{target} has no {}", kind.unwrap_or(missing[0])))
 }
 
 /// The ids of a few cases. Of many, a group with several is written as `KE (25)`.
@@ -59,7 +59,7 @@ mod tests {
         };
         let mut cases =
             vec![skipped("CF-11", "t has no quorum"), skipped("DT-01", "t has no epochs, it says so")];
-        cases.extend((10..30).map(|number| skipped(&format!("KE-{number}"), "t has no quorum, timers")));
+        cases.extend((10..30).map(|number| skipped(&format!("KE-{number}"), "t has no timers, quorum")));
         let folded = by_reason(&Vec::from_iter(&cases));
         let lines: Vec<_> =
             folded.iter().map(|(reason, cases)| format!("{reason}: {}", ids(cases))).collect();

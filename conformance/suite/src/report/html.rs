@@ -109,7 +109,7 @@ fn skips(reports: &[Report], rows: &[Row<'_>]) -> Markup {
                     summary {
                         span class="id" { (cases.len()) }
                         span class="title" {
-                            @if reports.len() > 1 { span class="target" { (subject(report)) } ": " } (clean(reason))
+                            @if reports.len() > 1 { span class="target" { (subject(report)) } ": " } (clean(&reason))
                         }
                     }
                     dl class="body" {

@@ -104,8 +104,8 @@ fn style(case: &CaseReport) -> Style {
 
 /// Lists each reason once, with the cases it applies to.
 fn by_reason(cases: &[&CaseReport], what: &str) -> String {
-    let line = |(reason, cases): (&str, Vec<&CaseReport>)| {
-        format!("{} {what}: {}: {}\n", cases.len(), clean(reason), folded::ids(&cases))
+    let line = |(reason, cases): (String, Vec<&CaseReport>)| {
+        format!("{} {what}: {}: {}\n", cases.len(), clean(&reason), folded::ids(&cases))
     };
     folded::by_reason(cases).into_iter().map(line).collect()
 }

@@ -28,7 +28,8 @@ pub(super) fn reduced(scenario: &Scenario) -> Option<Scenario> {
     let is_same = |other: Scenario| {
         other.members() == [ONLY] && other.config == reduced.config && steps(&other) == steps(&reduced)
     };
-    (!SOURCES.iter().filter_map(|source| parse(source.text).ok()).any(is_same)).then_some(reduced)
+    let small = SOURCES.iter().filter(|source| !source.text.contains("n2"));
+    (!small.filter_map(|source| parse(source.text).ok()).any(is_same)).then_some(reduced)
 }
 
 fn needs_no_other_node(step: &Step) -> bool {

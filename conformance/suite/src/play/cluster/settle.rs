@@ -24,6 +24,13 @@ impl Player {
         for pause in PAUSES {
             self.environment.clock()?.pass(Duration::from_millis(pause))?;
             let now = self.reports(&running)?;
+            // A lone broker waits for nobody's session.
+            if !self.is_simulated
+                && self.environment.members.len() == 1
+                && running.is_empty() == now.is_empty()
+            {
+                break;
+            }
             // A node merely catching up with the others does not count as a change.
             if now.iter().any(|view| !before.0.contains(view)) || self.held()? != before.1 {
                 break;
