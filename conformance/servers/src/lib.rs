@@ -47,12 +47,14 @@
 mod adapted;
 mod admin;
 mod application;
+mod at_once;
 mod build;
 mod client;
 mod compat;
 mod ensemble;
 mod faults;
 mod held_messages;
+mod features;
 mod launch;
 mod nodes;
 mod offers;

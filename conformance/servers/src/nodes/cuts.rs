@@ -12,7 +12,6 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
 use crate::launch::CLIENT;
-use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout};
 
 /// The id that stands for all services at one end of a link.
@@ -32,11 +31,12 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    /// Creates the namespaces, if any, and starts the layout's proxies.
-    pub(super) fn new(method: Method, layout: &Layout) -> io::Result<Self> {
+    /// Starts the layout's proxies.
+    pub(super) fn new(network: Option<Network>, layout: &Layout) -> io::Result<Self> {
         let ids: Vec<i32> = layout.nodes().map(|(id, _)| id).collect();
-        let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        // A cut makes every connection look for its sender at once, each on a blocking thread.
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).max_blocking_threads(2).enable_all().build()?;
         let (links, owners) = (Links::default(), Owners::default());
         let messages = Messages::new(&ids);
         if layout.format != Format::Static {

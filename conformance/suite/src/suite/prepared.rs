@@ -14,6 +14,8 @@ pub(super) struct TargetInfo {
     design: Mutex<Option<Design>>,
     /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
+    /// How many systems of a target of processes run at once.
+    pub(super) at_once: OnceLock<usize>,
 }
 
 impl TargetInfo {
@@ -98,6 +100,10 @@ impl Builder for Prepared {
         request: &WorkloadRequest<'_>,
     ) -> Result<WorkloadReport, Fault> {
         self.builder.workload(about, request)
+    }
+
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.builder.at_once(asked)
     }
 
     fn design(&self) -> Design {
