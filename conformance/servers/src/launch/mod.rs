@@ -217,16 +217,6 @@ impl Launch {
         Err(if obstacles.is_empty() { "`cuts` is empty".to_owned() } else { obstacles.join("; ") })
     }
 
-    fn advertises(&self) -> bool {
-        self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host")
-    }
-
-    /// Proxies if the file allows them, and otherwise this method.
-    pub(crate) fn proxies_or(&self, method: Method) -> Method {
-        let is_allowed = self.file.cuts.as_ref().is_none_or(|cuts| cuts.contains(&Method::Proxies));
-        if is_allowed && self.advertises() { Method::Proxies } else { method }
-    }
-
     /// Translates a case's settings to the product's names.
     ///
     /// # Errors

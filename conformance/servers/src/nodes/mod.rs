@@ -60,8 +60,8 @@ pub(crate) struct Nodes {
     paused: BTreeSet<i32>,
     /// The deadline for the most recently started nodes to become ready.
     pub(crate) deadline: Instant,
-    /// When the last check for connections that bypass the proxies ran.
-    audited: Instant,
+    /// When the last check for connections that bypass the proxies ran, unless cuts are trusted.
+    audited: Option<Instant>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
@@ -119,7 +119,7 @@ impl Nodes {
             },
             paused: BTreeSet::new(),
             deadline: Instant::now(),
-            audited: Instant::now(),
+            audited: Some(Instant::now()),
             is_used: false,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
@@ -256,7 +256,7 @@ impl Nodes {
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
-            return if self.audited.elapsed() < AUDIT { Ok(()) } else { self.audit() };
+            return self.audit_if_due(AUDIT);
         };
         self.processes.remove(&who);
         let instance = self.instance(who);
@@ -358,12 +358,21 @@ impl Nodes {
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
-        self.audit()
+        self.audit_if_due(Duration::ZERO)
+    }
+
+    /// Ends the checks for connections that bypass the proxies, which take long if there are many sockets.
+    pub(crate) fn trust_cuts(&mut self) {
+        self.audited = None;
+    }
+
+    fn audit_if_due(&mut self, interval: Duration) -> Result<(), Fault> {
+        if self.audited.is_some_and(|last| last.elapsed() >= interval) { self.audit() } else { Ok(()) }
     }
 
     /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
-    fn audit(&mut self) -> Result<(), Fault> {
-        self.audited = Instant::now();
+    pub(crate) fn audit(&mut self) -> Result<(), Fault> {
+        self.audited = self.audited.map(|_| Instant::now());
         let cut = self.cuts.iter().filter(|cuts| cuts.network.is_none()).flat_map(Cuts::all);
         let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
         both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to))

@@ -111,6 +111,9 @@ impl<T> Context<T> {
 trait Workload: Sized {
     type Op: Protocol;
 
+    /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
+    const MESSAGE_FAULTS: &[(&str, schedule::Cause)] = &[];
+
     /// Draws the settings for a cluster of this size. Those that the launch file does not admit are left out.
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)>;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_conformance_history::operation::{Action, Fault, Node, Protocol};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::{self, Capability};
+use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
@@ -35,17 +36,26 @@ pub(super) struct Nemesis<'a, T> {
     down: BTreeSet<Node>,
     paused: BTreeSet<Node>,
     cut: BTreeSet<Link>,
+    /// Whether a cut was checked for connections that bypass it.
+    is_audited: bool,
+    messages: Option<Messages>,
+    /// The last rule, while any is set.
+    rule: Option<RuleId>,
 }
 
 impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) fn new(
         context: Context<T>,
-        nodes: Option<Nodes>,
+        mut nodes: Option<Nodes>,
         can: BTreeSet<Capability>,
         goes_on: &'a dyn Fn() -> bool,
         end: Instant,
     ) -> Self {
+        nodes.iter_mut().for_each(Nodes::trust_cuts);
         Self {
+            messages: nodes.as_ref().and_then(Nodes::messages),
+            rule: None,
+            is_audited: false,
             context,
             nodes,
             can,
@@ -148,7 +158,16 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     pub(super) fn cut(&mut self, links: &[Link]) -> Result<(), Stop> {
         let whole = links.iter().copied().filter(|link| self.cut.insert(*link)).collect();
-        self.set_links(Action::Cut, whole, Injection::Cut)
+        self.set_links(Action::Cut, whole, Injection::Cut)?;
+        let is_first = !self.cut.is_empty() && !std::mem::replace(&mut self.is_audited, true);
+        // No check relies on a cut, so one that leaks is only worth a note.
+        if let Some(Err(targets::Fault::Unsupported(why))) =
+            self.nodes.as_mut().filter(|_| is_first).map(Nodes::audit)
+        {
+            self.can.remove(&Capability::Links);
+            self.context.statuses.leave_out(why);
+        }
+        Ok(())
     }
 
     /// Cuts all links between these nodes and the others.
@@ -181,22 +200,63 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         for (from, to) in links {
             let done =
                 self.nodes.iter_mut().try_for_each(|nodes| nodes.inject(member(from), injection(member(to))));
-            self.tolerate_bypass(done).map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
+            done.map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
         }
         pending.ok(|_| {});
         Ok(())
     }
 
-    /// No check relies on a cut, so one that leaks is only worth a note.
-    fn tolerate_bypass(&mut self, result: Result<(), targets::Fault>) -> Result<(), targets::Fault> {
-        let Err(targets::Fault::Unsupported(why)) = result else { return result };
-        if self.can.remove(&Capability::Links) {
-            self.context.statuses.leave_out(why);
-        }
+    /// Whether the nodes' messages pass through proxies.
+    pub(super) fn has_proxies(&self) -> bool {
+        self.messages.is_some()
+    }
+
+    /// Sets a rule for single messages, in the text form of `highwater-proxy`. It lasts until [`release`](Self::release).
+    pub(super) fn add_rule(&mut self, text: &str) -> Result<(), Stop> {
+        let rule: Rule = text
+            .parse()
+            .map_err(|error| Stop::Inconclusive(format!("the suite's rule {text:?}: {error}")))?;
+        self.record_text(Action::Rule, Some(rule.to_string()));
+        self.rule = self.messages.as_ref().map(|messages| messages.add(rule));
         Ok(())
     }
 
-    /// Ends all faults.
+    /// Waits until the last rule has matched, for at most `limit`. Returns the message's sender and receiver, if they are nodes.
+    pub(super) async fn await_match(&mut self, limit: Duration) -> Option<Vec<Node>> {
+        let status = timeout(limit, self.messages.as_ref()?.until_matched(self.rule?)).await.ok()??;
+        Some(
+            status
+                .sender
+                .into_iter()
+                .chain(status.receiver)
+                .filter(|node| self.all().contains(node))
+                .collect(),
+        )
+    }
+
+    /// Clears all rules, and delivers what they held.
+    pub(super) fn release(&mut self) {
+        if let (Some(messages), Some(rule)) = (self.messages.clone(), self.rule.take()) {
+            let status = messages.remove(rule);
+            messages.clear();
+            self.record_text(
+                Action::Release,
+                Some(format!("{} messages matched", status.map_or(0, |status| status.matched))),
+            );
+        }
+    }
+
+    fn record_text(&self, action: Action, text: Option<String>) {
+        let fault = Fault { action, nodes: Vec::new(), links: Vec::new(), text };
+        self.context.recorder.begin("", None, T::from_fault(fault)).ok(|_| {});
+    }
+
+    /// What the proxies found wrong in the messages between the nodes.
+    pub(super) fn violations(&self) -> Vec<Violation> {
+        self.messages.as_ref().map(Messages::violations).unwrap_or_default()
+    }
+
+    /// Ends all faults but the rules for messages.
     pub(super) fn repair(&mut self) -> Result<(), Stop> {
         self.heal()?;
         self.resume(&self.all())?;
@@ -205,13 +265,13 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Records that every replica is in sync, and that only clean restarts follow.
     pub(super) fn recovered(&self) {
-        self.record(Action::Recovered, Vec::new(), Vec::new()).ok(|_| {});
+        self.record_text(Action::Recovered, None);
     }
 
     /// Fails if the round cannot go on.
     fn watch(&mut self) -> Result<(), Stop> {
         let checked = self.nodes.as_mut().map_or(Ok(()), Nodes::check);
-        let why = match self.tolerate_bypass(checked) {
+        let why = match checked {
             // Signal 9 is the machine's doing, such as for lack of memory.
             Err(targets::Fault::Broken(why))
                 if why.contains("exited unexpectedly")

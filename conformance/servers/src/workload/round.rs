@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::{Clusters, Context, Nemesis, Recorder, Statuses, Stop, Workload, schedule};
 use crate::Launch;
 use crate::ensemble::wait_for_leader;
+use crate::launch::file::Method;
 use crate::nodes::{Nodes, Plan};
 use crate::ready::wait_for_brokers;
 use crate::starter::Starter;
@@ -47,6 +48,8 @@ pub(super) struct Played {
     /// The last faults, for a failure that no operation shows.
     pub(super) last_faults: Vec<String>,
     pub(super) stop: Option<Stop>,
+    /// What the proxies found.
+    pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) left_out: BTreeSet<String>,
 }
 
@@ -100,6 +103,7 @@ pub(super) fn play<W: Workload>(
     let stop = runtime.block_on(drive::<W>(context, &mut nemesis, rng, round.time)).err();
     // This drops the clients, which records the requests that still wait.
     drop(runtime);
+    let violations = nemesis.violations();
     drop(nemesis);
 
     let operations = recorder.take();
@@ -113,6 +117,7 @@ pub(super) fn play<W: Workload>(
         last_faults: faults.split_off(faults.len().saturating_sub(10)),
         history: W::Op::history(operations).described(format!("seed {}, {size} nodes{shown}", round.seed)),
         stop,
+        violations,
         left_out: statuses.left_out(),
     })
 }
@@ -168,7 +173,10 @@ fn launch_cluster<W: Workload>(
     let start = |settings: &BTreeMap<String, String>| {
         // Only proxies can hold single messages.
         let plan = starter.plan(&ids, settings);
-        let plan = Plan { method: plan.method.map(|method| launch.proxies_or(method)), ..plan };
+        let plan = Plan {
+            method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
+            ..plan
+        };
         starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
     };
     let cluster = match start(&settings) {

@@ -150,7 +150,19 @@ impl Judge<'_> {
             failure.operations = played.last_faults.join("\n");
             (!observer.is_known(clause, found)).then_some(failure)
         };
+        let between_nodes = played.violations.iter().filter(|_| anomaly.is_none()).find_map(|violation| {
+            let mut failure = violated(
+                violation.clause,
+                &violation.what,
+                "that the messages between the nodes follow the clause",
+            )?;
+            failure
+                .operations
+                .extend(violation.messages.iter().map(|(_, message)| format!("\n{:8} {message}", "")));
+            Some(failure)
+        });
         match (anomaly, &played.stop) {
+            (None, _) if between_nodes.is_some() => report.failure = between_nodes,
             (Some(anomaly), _) => {
                 report.failure =
                     violated(anomaly.clause, &anomaly.found, &anomaly.expected).map(|mut failure| {

@@ -16,6 +16,22 @@ const FAILOVER: Duration = Duration::from_secs(12);
 /// How long the schedule waits for the cluster to recover between two sequences.
 const RECOVERY: Duration = Duration::from_secs(25);
 
+/// How long a sequence waits for a message that its rule matches.
+const MATCH: Duration = Duration::from_secs(5);
+
+/// The ways to take a node away.
+const ANY: &[Capability] = &[Processes, Pauses, Links];
+
+/// What makes nodes send a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    Always,
+    /// The leader is lost.
+    Failover,
+    /// A follower leaves and returns.
+    Rejoin,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sequence {
     /// A node comes back before anyone misses it.
@@ -44,6 +60,8 @@ enum Sequence {
     LostDisk,
     /// Leaders move without a fault.
     Election,
+    /// Single messages are held, lost or repeated, and a node may fail at that moment.
+    Messages,
 }
 
 /// Each sequence, the fewest nodes and the capabilities that it needs, and its weight.
@@ -61,6 +79,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::CleanRestart, 1, &[GracefulStop], 1),
     (Sequence::LostDisk, 3, &[LostDisks], 1),
     (Sequence::Election, 2, &[], 1),
+    (Sequence::Messages, 2, &[Links], 6),
 ];
 
 struct Schedule<'a, 'n, W: Workload> {
@@ -93,6 +112,7 @@ pub(super) async fn run<W: Workload>(
             schedule.play(sequence).await?;
         }
         schedule.nemesis.repair()?;
+        schedule.nemesis.release();
         if schedule.rng.u8(..4) > 0 {
             schedule.await_health().await?;
         }
@@ -136,8 +156,45 @@ impl<W: Workload> Schedule<'_, '_, W> {
         }
     }
 
+    async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+        let Some(&(rule, cause)) = self.rng.choice(W::MESSAGE_FAULTS) else { return Ok(()) };
+        self.nemesis.add_rule(
+            &rule
+                .replace("LEADER_NODE", &format!("n{leader}"))
+                .replace("FOLLOWER_NODE", &format!("n{follower}")),
+        )?;
+        match cause {
+            Cause::Always => {}
+            Cause::Failover => self.remove(&[leader], ANY)?,
+            Cause::Rejoin => {
+                self.remove(&[follower], ANY)?;
+                self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..3000))).await?;
+                self.nemesis.repair()?;
+            }
+        }
+        let Some(ends) = self.nemesis.await_match(MATCH).await else { return Ok(()) };
+        match self.rng.u8(..3) {
+            0 => {
+                let end = self.any(&ends);
+                self.remove(&[end], &[Processes])?;
+                self.nemesis.repair()?;
+                self.wait(2000).await
+            }
+            // What was held arrives after its epoch has ended.
+            1 => {
+                self.wait(2000).await?;
+                self.nemesis.repair()?;
+                let leader = self.workload.leaders().get(role).copied().unwrap_or(leader);
+                self.remove(&[leader], ANY)?;
+                self.await_failover(role, leader).await?;
+                self.nemesis.repair()?;
+                self.wait(1000).await
+            }
+            _ => self.nemesis.sleep(Duration::from_millis(self.rng.u64(1000..3500))).await,
+        }
+    }
+
     async fn play(&mut self, sequence: Sequence) -> Result<(), Stop> {
-        const ANY: &[Capability] = &[Processes, Pauses, Links];
         let all = self.nemesis.all();
         let (role, leader) =
             self.rng.choice(self.workload.leaders()).unwrap_or_else(|| (String::new(), self.any(&all)));
@@ -280,7 +337,10 @@ impl<W: Workload> Schedule<'_, '_, W> {
                         .await?;
                 }
             }
-            Sequence::CleanRestart | Sequence::LostDisk => {}
+            Sequence::Messages if self.nemesis.has_proxies() => {
+                self.disturb_messages(&role, leader, follower).await?
+            }
+            Sequence::CleanRestart | Sequence::LostDisk | Sequence::Messages => {}
             Sequence::Election => self.workload.move_leaders().await,
         }
         Ok(())

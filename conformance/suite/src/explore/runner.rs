@@ -58,7 +58,8 @@ pub fn run(
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner = Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
+    let runner =
+        Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -116,7 +117,7 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     /// The target's own name, as in the skips of the written cases.
-    name: String,
+    pub(super) name: String,
     can: BTreeSet<Capability>,
     /// The capabilities that the search uses.
     searched: BTreeSet<Capability>,

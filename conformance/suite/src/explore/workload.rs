@@ -51,7 +51,7 @@ impl Runner<'_> {
         let request = WorkloadRequest {
             options: &self.plan.workload,
             seed: self.options.seed,
-            at_once: self.target.at_once,
+            at_once: self.target.threads(self.options.threads),
             observer: &watch,
         };
         let result = self.target.builder()?.workload(part.about, &request);
@@ -59,7 +59,7 @@ impl Runner<'_> {
         let WorkloadReport { title, mut notes, inconclusive, failure: found } = match result {
             Ok(report) => report,
             Err(Fault::Unsupported(lacks)) => {
-                let because = Some(format!("{} has no {lacks}", self.target.name));
+                let because = Some(format!("{} has no {lacks}", self.name));
                 return Ok(CaseReport {
                     title: "0 operations".to_owned(),
                     verdict: Verdict::Skip,

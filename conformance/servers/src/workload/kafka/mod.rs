@@ -25,6 +25,7 @@ use highwater_wire::Uuid;
 use tokio::task::AbortHandle;
 
 use super::recorder::lock;
+use super::schedule::Cause;
 use super::{Context, Nemesis, Stop, Workload};
 use client::Client;
 use topics::{Partition, Policy};
@@ -123,6 +124,29 @@ impl Kafka {
 
 impl Workload for Kafka {
     type Op = Op;
+
+    const MESSAGE_FAULTS: &[(&str, Cause)] = &[
+        // Replication stalls while the controller hears everyone, so leaders shrink their ISRs.
+        ("hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata", Cause::Always),
+        ("hold all Fetch response from LEADER_NODE to nodes topic!=__cluster_metadata", Cause::Always),
+        (
+            "hold Fetch response from LEADER_NODE to nodes topic!=__cluster_metadata records=yes",
+            Cause::Always,
+        ),
+        ("drop next 3 Fetch response to nodes records=yes", Cause::Always),
+        ("copy Fetch request from FOLLOWER_NODE topic!=__cluster_metadata", Cause::Always),
+        // A broker acts on old metadata, or is fenced while it works.
+        ("hold all Fetch response to LEADER_NODE topic=__cluster_metadata", Cause::Always),
+        ("hold all BrokerHeartbeat request from LEADER_NODE", Cause::Always),
+        ("hold all AlterPartition request", Cause::Rejoin),
+        ("hold all AlterPartition response", Cause::Rejoin),
+        ("drop next 2 AlterPartition request", Cause::Rejoin),
+        ("drop next 2 AlterPartition response", Cause::Rejoin),
+        ("copy next 3 AlterPartition request", Cause::Rejoin),
+        ("hold next 2 Vote response", Cause::Failover),
+        ("copy next 4 Vote request", Cause::Failover),
+        ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
+    ];
 
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
         let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();

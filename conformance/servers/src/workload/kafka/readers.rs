@@ -221,6 +221,12 @@ pub(super) async fn follow(mut client: Client, node: Node, partitions: Arc<[Part
     let mut goals = vec![0; partitions.len()];
     loop {
         client.pause(80).await;
+        // A seek, as after a rebalance.
+        if client.rng.u8(..20) == 0 {
+            let place = client.rng.usize(..partitions.len());
+            offsets[place] =
+                (offsets[place] - client.rng.i64(1..30)).max(partitions[place].start().min(offsets[place]));
+        }
         let result = fetch_all(&mut client, node, &partitions, &mut offsets, &mut session, bytes).await;
         let is_behind = |(place, _): &(&usize, _)| {
             partitions[**place].policy != Policy::Unclean && offsets[**place] < goals[**place]
