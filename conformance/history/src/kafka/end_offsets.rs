@@ -45,7 +45,7 @@ fn moments(log: &Log<'_>) -> Vec<Moment> {
         }
     }
     for one in log.fetches() {
-        let shown = one.op.high_watermark.or_else(|| one.op.records.last().map(|_| one.op.next()));
+        let shown = one.op.high_watermark.max(one.op.records.last().map(|_| one.op.next()));
         all.extend(shown.map(|_| Moment {
             time: one.ended(),
             at: one.at,

@@ -1,5 +1,7 @@
 //! What consumers read.
 
+use rustc_hash::FxHashMap;
+
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::Fetch;
 use crate::kafka::index::{Seen, ok};
@@ -170,16 +172,30 @@ pub(super) fn fetches_are_in_order(log: &Log<'_>) -> Checked {
     Ok(())
 }
 
+/// Kafka takes a response's high watermark before its records, so only a later response shows that a record was above it.
 pub(super) fn reads_are_below_the_high_watermark(log: &Log<'_>) -> Checked {
-    for (fetch, offset, record) in log.fetched() {
-        let Some(high_watermark) = fetch.op.high_watermark else { continue };
-        ensure!(
-            offset < high_watermark,
-            [fetch] at offset,
-            "only records below the high watermark",
-            "{} returned {record} at offset {offset} of {log}, with a high watermark of {high_watermark}",
-            fetch.place()
-        );
+    let mut ahead: FxHashMap<_, (Seen<'_, Fetch>, i64)> = FxHashMap::default();
+    for fetch in log.fetches() {
+        let (Some(epoch), Some(high_watermark)) = (fetch.op.leader_epoch, fetch.op.high_watermark) else {
+            continue;
+        };
+        if let Some(&(earlier, offset)) =
+            ahead.get(&(fetch.node, epoch)).filter(|(earlier, _)| earlier.ended() < fetch.start)
+        {
+            ensure!(
+                offset < high_watermark || log.faults.may_restart(fetch.node, earlier.start, fetch.ended()),
+                [earlier, fetch] at offset,
+                "only records below the high watermark",
+                "{} returned offset {offset} of {log}, and afterwards had a high watermark of {high_watermark}",
+                fetch.place()
+            );
+        }
+        // A follower's high watermark may fall to that of a new leader, but not once it is past the start of that leader's epoch.
+        let is_leader = log.leaders.get(&epoch).is_some_and(|view| view.op.leader == fetch.node);
+        let last = fetch.op.records.last().filter(|last| is_leader || last.leader_epoch == Some(epoch));
+        if let Some(offset) = last.and_then(|last| last.offset).filter(|offset| *offset >= high_watermark) {
+            ahead.insert((fetch.node, epoch), (fetch, offset));
+        }
     }
     Ok(())
 }

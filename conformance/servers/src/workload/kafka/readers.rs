@@ -313,7 +313,7 @@ async fn fetch_all(
         .await
         .and_then(|response| check(response.error_code).map(|()| response));
 
-    let mut errors = BTreeMap::new();
+    let (mut errors, mut ahead) = (BTreeMap::new(), Vec::new());
     for (place, pending) in pending {
         let partition = &partitions[place];
         let Some(data) = response.as_ref().ok().and_then(|response| data_of(response, partition)) else {
@@ -321,7 +321,13 @@ async fn fetch_all(
             continue;
         };
         match received(client, pending, partition, offsets[place], data) {
-            Ok(progress) => offsets[place] = progress.next,
+            Ok(progress) => {
+                let is_ahead = progress.next > offsets[place].max(progress.high_watermark);
+                ahead.extend(is_ahead.then(|| {
+                    (partition, Position { offset: progress.high_watermark - 1, bytes: 1, ..wanted[&place] })
+                }));
+                offsets[place] = progress.next;
+            }
             Err(failure) => {
                 if failure.is(ErrorCode::OFFSET_OUT_OF_RANGE) {
                     offsets[place] = if partition.policy == Policy::Unclean {
@@ -333,6 +339,10 @@ async fn fetch_all(
                 errors.insert(place, failure);
             }
         }
+    }
+    // Records above the response's high watermark prove nothing, unless they are still above it in the next response.
+    for (partition, position) in ahead {
+        drop(fetch(client, node, partition, position).await);
     }
     *session = Session { id: response?.session_id, epoch: session.epoch + 1, told: wanted };
     Ok(errors)
