@@ -135,7 +135,7 @@ async fn drive<W: Workload>(
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
     nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
 
-    schedule::run(&workload, nemesis, rng.fork(), Instant::now() + time).await?;
+    schedule::run(&workload, nemesis, &statuses, rng.fork(), Instant::now() + time).await?;
 
     nemesis.until("the cluster to recover", async || workload.health().await).await?;
     let since = Instant::now();

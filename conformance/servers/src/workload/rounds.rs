@@ -27,8 +27,8 @@ const LONG_ROUND: Duration = Duration::from_secs(180);
 /// How long someone else's cluster is under load by default.
 const SHARED_TIME: Duration = Duration::from_secs(15);
 
-/// More clusters at once would be starved on a small machine.
-const AT_ONCE_MAX: usize = 3;
+/// More clusters than this on each core would be starved.
+const PER_CORE_MAX: usize = 2;
 
 /// What all rounds found.
 #[derive(Default)]
@@ -46,8 +46,9 @@ pub(super) fn run<W: Workload>(
     clusters: &Clusters,
     request: &WorkloadRequest<'_>,
 ) -> Result<WorkloadReport, Fault> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (name, time, at_once) = match clusters {
-        Clusters::Launched(launch) => (launch.name(), TIME, request.at_once.min(AT_ONCE_MAX)),
+        Clusters::Launched(launch) => (launch.name(), TIME, request.at_once.min(PER_CORE_MAX * cores)),
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
     let time = request.options.time.unwrap_or(time);

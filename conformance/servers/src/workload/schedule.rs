@@ -8,13 +8,13 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
-use super::{Nemesis, Stop, Workload};
+use super::{Nemesis, Statuses, Stop, Workload};
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
 const FAILOVER: Duration = Duration::from_secs(12);
 
-/// How long the schedule waits for the cluster to recover between two sequences.
-const RECOVERY: Duration = Duration::from_secs(25);
+/// The next sequence waits for a client that has not succeeded for this long.
+const STALLED: Duration = Duration::from_secs(8);
 
 /// How long a sequence waits for a message that its rule matches.
 const MATCH: Duration = Duration::from_secs(5);
@@ -58,8 +58,6 @@ enum Sequence {
     CleanRestart,
     /// A node of a healthy cluster loses its disk.
     LostDisk,
-    /// Leaders move without a fault.
-    Election,
     /// Single messages are held, lost or repeated, and a node may fail at that moment.
     Messages,
 }
@@ -78,7 +76,6 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::Partition, 2, &[Links], 2),
     (Sequence::CleanRestart, 1, &[GracefulStop], 1),
     (Sequence::LostDisk, 3, &[LostDisks], 1),
-    (Sequence::Election, 2, &[], 1),
     (Sequence::Messages, 2, &[Links], 6),
 ];
 
@@ -92,6 +89,7 @@ struct Schedule<'a, 'n, W: Workload> {
 pub(super) async fn run<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
+    statuses: &Statuses,
     rng: Rng,
     end: Instant,
 ) -> Result<(), Stop> {
@@ -115,6 +113,18 @@ pub(super) async fn run<W: Workload>(
         schedule.nemesis.release();
         if schedule.rng.u8(..4) > 0 {
             schedule.await_health().await?;
+            // The next fault could free a client that is stuck.
+            let since = Instant::now() - STALLED;
+            schedule
+                .nemesis
+                .until("all clients to be served again", async || {
+                    statuses.stalled_since(since).map_or(Ok(()), Err)
+                })
+                .await?;
+            // A node that has just caught up may lead again, with whatever the fault left in its memory.
+            if schedule.rng.bool() {
+                workload.move_leaders().await;
+            }
         }
         schedule.wait(400).await?;
     }
@@ -127,8 +137,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
         self.nemesis.sleep(Duration::from_millis(self.rng.u64(..=at_most_ms))).await
     }
 
-    async fn await_health(&mut self) -> Result<bool, Stop> {
-        self.nemesis.wait_for(RECOVERY, async || self.workload.health().await.is_ok()).await
+    /// Only for a cluster without faults.
+    async fn await_health(&mut self) -> Result<(), Stop> {
+        self.nemesis.until("the cluster to recover", async || self.workload.health().await).await
     }
 
     /// Waits until another node has the role, if the others are a majority. Returns that node.
@@ -261,7 +272,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.nemesis.repair()?;
                 match self.rng.bool() {
                     true => self.wait(500).await?,
-                    false => drop(self.await_health().await?),
+                    false => self.await_health().await?,
                 }
                 self.remove(&[leader], ANY)?;
                 self.await_failover(&role, leader).await?;
@@ -321,12 +332,14 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             // A clean shutdown waits for the quorum.
-            Sequence::CleanRestart if self.await_health().await? => {
+            Sequence::CleanRestart => {
+                self.await_health().await?;
                 self.nemesis.stop(leader)?;
                 self.wait(1000).await?;
             }
             // The node's promises are gone with its disk, so nothing else may fail until it has caught up.
-            Sequence::LostDisk if self.await_health().await? => {
+            Sequence::LostDisk => {
+                self.await_health().await?;
                 self.nemesis.sleep(Duration::from_secs(1)).await?;
                 if self.workload.health().await.is_ok() {
                     self.nemesis.wipe(follower)?;
@@ -340,8 +353,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             Sequence::Messages if self.nemesis.has_proxies() => {
                 self.disturb_messages(&role, leader, follower).await?
             }
-            Sequence::CleanRestart | Sequence::LostDisk | Sequence::Messages => {}
-            Sequence::Election => self.workload.move_leaders().await,
+            Sequence::Messages => {}
         }
         Ok(())
     }

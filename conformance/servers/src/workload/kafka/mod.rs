@@ -163,7 +163,9 @@ impl Workload for Kafka {
             ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
             ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
             ("replica.fetch.max.bytes", one_of(&[4096, 1 << 20, 1 << 20])),
-            ("metadata.log.max.record.bytes.between.snapshots", one_of(&[2048, 8192, 32_768])),
+            ("metadata.log.max.record.bytes.between.snapshots", one_of(&[1024, 1024, 4096])),
+            ("metadata.log.segment.ms", "5000".to_owned()),
+            ("metadata.max.retention.ms", "5000".to_owned()),
             ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),
         ]
     }

@@ -23,6 +23,9 @@ const BY_NAME: i16 = 12;
 /// `max.in.flight.requests.per.connection`.
 const IN_FLIGHT_MAX: usize = 5;
 
+/// How many idle producers a partition has.
+const IDLE_MAX: usize = 4;
+
 /// How long a leader may wait for its followers. The long one outlasts the leader's deposition.
 const TIMEOUTS_MS: [i32; 4] = [300, 1500, 20_000, 20_000];
 
@@ -296,9 +299,44 @@ impl Session {
     }
 }
 
-/// Writes to one partition. It stays with a leader until that fails it, as Kafka's producer does.
+/// Whether the producer cannot go on. Its waiting batches are given up, as Kafka's producer does before it starts a new epoch.
+fn is_fatal(failure: &Failure) -> bool {
+    [
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+    ]
+    .iter()
+    .any(|code| failure.is(*code))
+}
+
+/// Lets some idle producers retry and go on at a new leader. It must have restored their state from its log and snapshots, and
+/// forgotten what it truncated.
+async fn wake(client: &mut Client, idle: &mut VecDeque<(Session, Node)>, to: (Node, Option<i32>)) {
+    for _ in 0..idle.len() {
+        let Some((mut session, node)) = idle.pop_front() else { return };
+        let mut result = Ok(());
+        if node == to.0 || client.rng.u8(..4) == 0 {
+            result = session.flush(client, to, true).await;
+            if result.is_ok() {
+                session.add_batches(client);
+                result = session.flush(client, to, false).await;
+            }
+        }
+        if !result.as_ref().is_err_and(is_fatal) {
+            idle.push_back((session, node));
+        }
+        if result.is_err_and(|failure| !is_fatal(&failure)) {
+            return;
+        }
+    }
+}
+
+/// Writes to one partition. It stays with a leader until that fails it, as Kafka's producer does. Now and then it falls idle,
+/// also with batches still waiting, and a new producer takes over.
 pub(super) async fn idempotent(mut client: Client, partition: Partition) {
     let (mut session, mut leader, mut last_leader) = (None, None, None);
+    let mut idle: VecDeque<(Session, Node)> = VecDeque::new();
     loop {
         client.pause(160).await;
         let mut current = match session.take() {
@@ -322,28 +360,35 @@ pub(super) async fn idempotent(mut client: Client, partition: Partition) {
         }
         let result = current.flush(&mut client, to, repeats).await;
         client.report(to.0, &format!("Produce to {partition}"), &result);
-        session = match result {
-            Ok(()) => {
-                (leader, last_leader) = (Some(to), Some(to));
-                match client.rng.u8(..80) {
-                    0 => None,
-                    1 => current.next_epoch(),
-                    2..=4 if current.is_idle() && partition.policy == Policy::Nothing => {
-                        current.probe(&mut client, to).await.then_some(current)
-                    }
-                    _ => Some(current),
-                }
+        let was_leader = last_leader == Some(to);
+        if result.is_ok() {
+            (leader, last_leader) = (Some(to), Some(to));
+            if !was_leader {
+                wake(&mut client, &mut idle, to).await;
             }
-            Err(failure) if failure.is_unsupported() => {
+        }
+        session = match (result, client.rng.u8(..80)) {
+            (Err(failure), _) if failure.is_unsupported() => {
                 return client.leave_out("idempotent producers", &failure);
             }
-            // The waiting batches are given up, as Kafka's producer does before it starts a new epoch.
-            Err(Failure::Code(
-                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
-                | ErrorCode::UNKNOWN_PRODUCER_ID
-                | ErrorCode::INVALID_PRODUCER_EPOCH,
-            )) => None,
-            Err(_) => Some(current),
+            (Err(failure), _) if is_fatal(&failure) => None,
+            (Ok(()), 0) => current.next_epoch(),
+            (Ok(()), 1..=3) if current.is_idle() && partition.policy == Policy::Nothing => {
+                current.probe(&mut client, to).await.then_some(current)
+            }
+            (Ok(()), 4)
+            | (
+                Err(
+                    Failure::NoResponse(_)
+                    | Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::REQUEST_TIMED_OUT),
+                ),
+                ..30,
+            ) if was_leader && current.is_known => {
+                idle.truncate(IDLE_MAX - 1);
+                idle.push_front((current, to.0));
+                None
+            }
+            _ => Some(current),
         };
     }
 }
