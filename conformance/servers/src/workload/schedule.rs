@@ -19,6 +19,9 @@ const STALLED: Duration = Duration::from_secs(8);
 /// How long a sequence waits for a message that its rule matches.
 const MATCH: Duration = Duration::from_secs(5);
 
+/// A third of the faults aim at the node with this role, if any has it.
+pub(super) const MAIN_ROLE: &str = "controller";
+
 /// The ways to take a node away.
 const ANY: &[Capability] = &[Processes, Pauses, Links];
 
@@ -207,8 +210,10 @@ impl<W: Workload> Schedule<'_, '_, W> {
 
     async fn play(&mut self, sequence: Sequence) -> Result<(), Stop> {
         let all = self.nemesis.all();
+        let mut leaders = self.workload.leaders();
+        let main = leaders.remove_entry(MAIN_ROLE).filter(|_| leaders.is_empty() || self.rng.u8(..3) == 0);
         let (role, leader) =
-            self.rng.choice(self.workload.leaders()).unwrap_or_else(|| (String::new(), self.any(&all)));
+            main.or_else(|| self.rng.choice(leaders)).unwrap_or_else(|| (String::new(), self.any(&all)));
         let followers = self.nemesis.others(leader);
         let follower = self.any(&followers);
         match sequence {

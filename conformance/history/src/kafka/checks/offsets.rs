@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::end_offsets::EndOffset;
+use crate::kafka::index::Seen;
 use crate::kafka::log::{Entry, Log, content};
-use crate::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP, Op};
+use crate::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP, Metadata, Op};
 use crate::operation::{Node, Operation, Time};
 
 pub(super) fn end_offset_never_decreases(log: &Log<'_>) -> Checked {
@@ -99,20 +100,41 @@ pub(super) fn deleted_records_stay_deleted(log: &Log<'_>) -> Checked {
             deletion.place(),
             deletion.op.offset
         );
-        by_node.entry(deletion.node).or_default().push(deletion);
+        // The leader waits for all followers that it takes to be alive, as it does those in its ISR.
+        let views = &log.operations.metadata;
+        let (earlier, later) = views.split_at(views.partition_point(|view| view.start <= deletion.ended()));
+        let is_leaders =
+            |view: &&Seen<'_, Metadata>| view.is_ok() && view.node.is_some() && view.node == deletion.node;
+        let before = earlier.iter().rev().find(is_leaders).filter(|view| view.ended() < deletion.start);
+        let around = before
+            .zip(later.iter().find(is_leaders))
+            .map(|(before, after)| vec![*before, *after])
+            .unwrap_or_default();
+        let followers =
+            around.iter().take(1).flat_map(|view| &view.op.isr).filter(|node| Some(**node) != deletion.node);
+        for follower in followers.filter(|node| {
+            around
+                .iter()
+                .all(|view| view.op.isr.contains(node) && view.op.leader_epoch == around[0].op.leader_epoch)
+        }) {
+            by_node.entry(Some(*follower)).or_default().push((deletion, around.clone()));
+        }
+        by_node.entry(deletion.node).or_default().push((deletion, Vec::new()));
     }
-    by_node.values_mut().for_each(|all| all.sort_by_key(|one| one.end));
+    by_node.values_mut().for_each(|all| all.sort_by_key(|(one, _)| one.end));
     for (start, at, operation) in log_starts(log) {
         let Some(all) = by_node.get(&operation.node) else { continue };
-        let Some(deletion) = all[..all.partition_point(|one| one.ended() < operation.start)].last() else {
+        let Some((deletion, views)) =
+            all[..all.partition_point(|(one, _)| one.ended() < operation.start)].last()
+        else {
             continue;
         };
         ensure!(
             start >= deletion.op.offset
                 || log.faults.may_restart(operation.node, deletion.start, operation.ended()),
-            [*deletion, at],
+            [*deletion, views.clone(), at],
             "that deleted records stay deleted",
-            "{log} starts at offset {start} on {}, which had deleted it up to {}",
+            "{log} starts at offset {start} on {}, after it was deleted up to {}",
             operation.place(),
             deletion.op.offset
         );

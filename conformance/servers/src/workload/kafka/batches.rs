@@ -51,7 +51,7 @@ fn hash(value: &[u8]) -> u64 {
 
 fn padded(value: &[u8]) -> Vec<u8> {
     let hash = hash(value);
-    let length = (hash >> 8) % if hash.is_multiple_of(16) { 700 } else { 40 };
+    let length = (hash >> 8) % if hash.is_multiple_of(16) { 280 } else { 40 };
     let padding = hash.to_le_bytes().repeat(length as usize / 8);
     [value, b" ", &padding].concat()
 }

@@ -16,7 +16,9 @@ use highwater_wire::messages::offset_for_leader_epoch::request::{
 use highwater_wire::messages::{DeleteRecordsRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
 use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
+use super::readers::{Position, fetch};
 use super::topics::{Partition, Policy};
+use super::view::record_partition;
 use crate::wire::CONSUMER;
 use crate::workload::recorder::lock;
 
@@ -186,6 +188,26 @@ pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partitio
             let offset =
                 if client.rng.u8(..6) == 0 { end } else { client.rng.i64(start..=start.midpoint(end)) };
             delete(&mut client, node, partition, offset).await?;
+            // The followers that are still in sync must have deleted the records too.
+            for follower in partition
+                .newest(&client)
+                .into_iter()
+                .flat_map(|view| view.replicas)
+                .filter(|other| *other != node)
+            {
+                if !lock(&client.shared.view).is_silent(follower) && offset > start {
+                    drop(
+                        fetch(
+                            &mut client,
+                            follower,
+                            partition,
+                            Position { offset: offset - 1, epoch: None, bytes: 1 },
+                        )
+                        .await,
+                    );
+                }
+            }
+            record_partition(&mut client, node, partition).await?;
             list_offset(&mut client, node, partition, EARLIEST, epoch).await
         }
         .await;

@@ -102,6 +102,7 @@ impl Kafka {
                 lookups::watch_ends(client, node, Arc::clone(&all))
             });
         }
+        self.spawn("quorum".to_owned(), false, view::poll_controller);
         self.spawn("seeker".to_owned(), false, |client| readers::seek(client, Arc::clone(&all)));
         self.spawn("deleter".to_owned(), true, |client| lookups::delete_records(client, Arc::clone(&all)));
         self.spawn("admin".to_owned(), true, admin::run);

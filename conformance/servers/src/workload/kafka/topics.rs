@@ -21,6 +21,9 @@ use crate::workload::{Nemesis, Stop};
 pub(super) const ADMIN_TIMEOUT_MS: i32 = 4000;
 pub(super) const ADMIN_TIMEOUT: Duration = Duration::from_secs(6);
 
+/// The topic whose log never rolls, so that it has no snapshot of its producers.
+const ONE_SEGMENT: &str = "one-segment";
+
 /// What may remove a partition's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Policy {
@@ -194,6 +197,7 @@ pub(super) async fn create(
         ("plain", spread, if client.rng.bool() { most } else { size.min(5) }, quorum, Policy::Nothing, None),
         ("compacted", 2, most, quorum, Policy::Compacted, Some(("cleanup.policy", "compact"))),
         ("deleted", 2, most, quorum, Policy::Deleted, None),
+        (ONE_SEGMENT, 1, most, quorum, Policy::Nothing, None),
     ];
     if size > 1 {
         wanted.push(("min-isr-1", 2, most, 1, Policy::Nothing, None));
@@ -204,9 +208,13 @@ pub(super) async fn create(
     }
     let mut all = Vec::new();
     for (name, partitions, replicas, min_isr, policy, needed) in wanted {
-        let segment_bytes = client.rng.choice([16_384, 32_768, 131_072]).unwrap_or_default().to_string();
-        let config =
-            [("min.insync.replicas", min_isr.to_string()), ("internal.segment.bytes", segment_bytes)];
+        // The largest batch is just under 4 KiB. Compacted segments must be small, or the cleaner joins them all.
+        let sizes: &[u32] = if policy == Policy::Compacted { &[4096] } else { &[4096, 16_384, 65_536] };
+        let segments = match name {
+            ONE_SEGMENT => ("segment.ms", "86400000".to_owned()),
+            _ => ("internal.segment.bytes", client.rng.choice(sizes).map(u32::to_string).unwrap_or_default()),
+        };
+        let config = [("min.insync.replicas", min_isr.to_string()), segments];
         let config = config.into_iter().chain(needed.map(|(key, value)| (key, value.to_owned())));
         let config = config.map(|(key, value)| (key.to_owned(), value)).collect();
         let mut topic = NewTopic {

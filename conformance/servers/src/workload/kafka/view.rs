@@ -12,7 +12,9 @@ use tokio::time::sleep;
 use super::Shared;
 use super::client::{Client, Failure, TIMEOUT};
 use super::topics::Partition;
+use crate::wire::describe_quorum;
 use crate::workload::recorder::lock;
+use crate::workload::schedule::MAIN_ROLE;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
@@ -45,23 +47,29 @@ struct NodeView {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct View(BTreeMap<Node, NodeView>);
+pub(super) struct View {
+    nodes: BTreeMap<Node, NodeView>,
+    /// The active controller, with its epoch if it has one.
+    controller: Option<(Node, Option<i32>)>,
+}
 
 impl View {
     /// A partition as one node last described it.
     pub(super) fn at(&self, node: Node, partition: &Partition) -> Option<&PartitionView> {
-        self.0.get(&node)?.topics.get(&partition.topic)?.partitions.get(&partition.index)
+        self.nodes.get(&node)?.topics.get(&partition.topic)?.partitions.get(&partition.index)
     }
 
     /// Whether a node failed to respond to the last request.
     pub(super) fn is_silent(&self, node: Node) -> bool {
-        self.0.get(&node).is_none_or(|view| view.failure.is_some())
+        self.nodes.get(&node).is_none_or(|view| view.failure.is_some())
     }
 
     /// The description with the newest leader epoch. Without epochs, the one that most responding nodes give.
     pub(super) fn newest(&self, topic: &str, index: i32) -> Option<&PartitionView> {
         let all = || {
-            self.0.values().filter_map(|node| Some((node, node.topics.get(topic)?.partitions.get(&index)?)))
+            self.nodes
+                .values()
+                .filter_map(|node| Some((node, node.topics.get(topic)?.partitions.get(&index)?)))
         };
         let agreeing = |view: &PartitionView| {
             all().filter(|(node, other)| node.failure.is_none() && other.leader == view.leader).count()
@@ -70,11 +78,14 @@ impl View {
     }
 
     pub(super) fn topic(&self, topic: &str) -> Option<&TopicView> {
-        self.0.values().filter_map(|node| node.topics.get(topic)).max_by_key(|topic| topic.partitions.len())
+        self.nodes
+            .values()
+            .filter_map(|node| node.topics.get(topic))
+            .max_by_key(|topic| topic.partitions.len())
     }
 
     pub(super) fn topics(&self) -> Vec<String> {
-        self.0
+        self.nodes
             .values()
             .next()
             .map(|node| node.topics.keys().filter(|topic| *topic != OFFSETS_TOPIC).cloned().collect())
@@ -83,12 +94,15 @@ impl View {
 
     /// The most replicas that any partition has, up to three.
     pub(super) fn replication_factor(&self) -> usize {
-        let all =
-            self.0.values().flat_map(|node| node.topics.values()).flat_map(|topic| topic.partitions.values());
+        let all = self
+            .nodes
+            .values()
+            .flat_map(|node| node.topics.values())
+            .flat_map(|topic| topic.partitions.values());
         all.map(|partition| partition.replicas.len()).max().unwrap_or(1).clamp(1, 3)
     }
 
-    /// The leaders of these partitions, and the groups' coordinators.
+    /// The leaders of these partitions, the groups' coordinators and the controller.
     pub(super) fn leaders(&self, partitions: &[Partition]) -> BTreeMap<String, Node> {
         let offsets = self.topic(OFFSETS_TOPIC).into_iter().flat_map(|topic| topic.partitions.keys().take(3));
         let all = partitions
@@ -97,15 +111,16 @@ impl View {
             .chain(offsets.map(|index| (OFFSETS_TOPIC, *index)));
         let leader = |(topic, index): (&str, i32)| {
             // A fault waits for a successor, which a partition with fewer replicas may never get.
-            let view = self.newest(topic, index).filter(|view| view.replicas.len() >= self.0.len().min(3))?;
+            let view =
+                self.newest(topic, index).filter(|view| view.replicas.len() >= self.nodes.len().min(3))?;
             Some((format!("{topic}-{index}"), view.leader?))
         };
-        all.filter_map(leader).collect()
+        all.filter_map(leader).chain(self.controller.map(|(node, _)| (MAIN_ROLE.to_owned(), node))).collect()
     }
 
     fn problem(&self, nodes: &[Node]) -> Result<(), String> {
         let mut first: BTreeMap<(&str, i32), (Node, &PartitionView)> = BTreeMap::new();
-        for (node, view) in &self.0 {
+        for (node, view) in &self.nodes {
             if let Some(failure) = &view.failure {
                 return Err(format!("Metadata at n{node}: {failure}"));
             }
@@ -142,7 +157,7 @@ impl View {
 /// Waits for a new response from each node. All must name the same leaders, with all replicas in sync.
 pub(super) async fn health(shared: &Shared) -> Result<(), String> {
     let (since, nodes) = (shared.context.recorder.now(), shared.context.nodes());
-    while nodes.iter().any(|node| lock(&shared.view).0.get(node).is_none_or(|view| view.asked < since)) {
+    while nodes.iter().any(|node| lock(&shared.view).nodes.get(node).is_none_or(|view| view.asked < since)) {
         sleep(POLL / 4).await;
     }
     lock(&shared.view).problem(&nodes)
@@ -157,7 +172,7 @@ pub(super) async fn poll(mut client: Client, node: Node) {
         client.report(node, "Metadata", &result);
         {
             let mut all = lock(&shared.view);
-            let view = all.0.entry(node).or_default();
+            let view = all.nodes.entry(node).or_default();
             (view.asked, view.failure) = (asked, result.as_ref().err().cloned());
             if let Ok(response) = result {
                 let topics = topics(&client, &response);
@@ -167,6 +182,62 @@ pub(super) async fn poll(mut client: Client, node: Node) {
         }
         sleep(POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown }).await;
     }
+}
+
+/// Keeps track of the active controller. Only brokers on ZooKeeper name it in Metadata.
+pub(super) async fn poll_controller(mut client: Client) {
+    loop {
+        client.pause(300).await;
+        let node = client.any_node();
+        // No node is held to the order of these responses, which it only forwards.
+        let op = Metadata { topic: "__cluster_metadata".to_owned(), ..Metadata::default() };
+        let pending = client.shared.context.recorder.begin(&client.name, None, Op::Metadata(op.clone()));
+        let found = match client.ask(node, describe_quorum(), i16::MAX, 5 * POLL).await {
+            Ok(response) => {
+                let quorum = response
+                    .topics
+                    .into_iter()
+                    .flat_map(|topic| topic.partitions)
+                    .find(|one| one.error_code == 0);
+                quorum.map(|quorum| (quorum.leader_id, Some(quorum.leader_epoch)))
+            }
+            Err(failure) if failure.is_unsupported() => {
+                metadata(&mut client, node).await.ok().map(|response| (response.controller_id, None))
+            }
+            Err(_) => None,
+        };
+        let found = found.and_then(|(id, epoch)| Some((client.node_of(id)?, epoch)));
+        let mut view = lock(&client.shared.view);
+        match found.filter(|found| view.controller.is_none_or(|known| known != *found && known.1 <= found.1))
+        {
+            Some((leader, leader_epoch)) => {
+                view.controller = found;
+                pending.ok(|recorded| {
+                    *recorded = Op::Metadata(Metadata { leader: Some(leader), leader_epoch, ..op })
+                });
+            }
+            None => pending.discard(),
+        }
+        // Knowing the controller only helps to aim faults, so this client need not be served.
+        client.report(node, "DescribeQuorum", &Ok(()));
+    }
+}
+
+/// Records what a node says about a partition now.
+pub(super) async fn record_partition(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+) -> Result<(), Failure> {
+    let start = client.shared.context.recorder.now();
+    let response = metadata(client, node).await?;
+    let after = topics(client, &response);
+    let mut before = after.clone();
+    before
+        .get_mut(&partition.topic)
+        .and_then(|topic| topic.partitions.insert(partition.index, PartitionView::default()));
+    record_changes(client, node, start, &before, &after);
+    Ok(())
 }
 
 async fn metadata(client: &mut Client, node: Node) -> Result<MetadataResponse, Failure> {
