@@ -24,3 +24,4 @@ mod terminal;
 mod tools;
 mod verdicts;
 mod voters;
+mod workload;

@@ -1,0 +1,82 @@
+//! The workloads on real servers, and `highwater history`.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::{command, contains, ends, fed, prints, scratch, text, utf8};
+
+const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
+const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
+const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
+
+/// Runs the workload on one broker that `script` starts, in `home`. The only faults are kills.
+fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String {
+    assert!(REFERENCE.contains(START));
+    let file = REFERENCE.replace(START, &format!("command = '''{script}'''"));
+    fs::write(home.join("mine.toml"), format!("nodes = 1\nfaults = ['kill']\n{file}")).expect("a launch file");
+    let mut run = command(&["conformance", "--target", "launch:mine.toml", "workload", "--threads", "1", "--workload-time", "1s"]);
+    let output = run.args(flags).current_dir(home).output().expect("the command runs");
+    assert_eq!(output.status.code(), Some(code), "{}", text(&output));
+    text(&output)
+}
+
+#[test]
+fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
+    let home = scratch("home");
+    let forgetful = "rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties";
+    let printed = on_one_broker(1, &home, forgetful, &["--svg", "lost.svg"]);
+    contains(&printed, &["kill n1", "Produce plain-", "isr/safety/3", "highwater-kafka-seed-1.cut.jsonl"]);
+    let picture = fs::read_to_string(home.join("lost.svg")).expect("a picture");
+    roxmltree::Document::parse(&picture).expect("SVG");
+    contains(&picture, &["is killed", "Produce"]);
+
+    let found = printed.lines().find_map(|line| line.trim().strip_prefix("found")).expect("a finding").trim();
+    let [whole, cut] = ["jsonl", "cut.jsonl"].map(|extension| home.join("highwater-kafka-seed-1").with_extension(extension));
+    for history in [&whole, &cut] {
+        contains(&ends(1, &["history", utf8(history)]), &[found]);
+    }
+    let lines = |path| fs::read_to_string(path).expect("a history").lines().count();
+    assert!(10 * lines(&cut) < lines(&whole));
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
+    let home = scratch("home");
+    let once = "mkdir {{dir}}/started 2> /dev/null || { echo my log is corrupt; exit 7; }; exec {{program}} broker {{dir}}/server.properties";
+    contains(&on_one_broker(1, &home, once, &[]), &["kill n1", "exit status: 7", "my log is corrupt", "clients/recovery/2"]);
+    assert!(home.join("highwater-kafka-seed-1.jsonl").is_file());
+}
+
+#[test]
+fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
+    prints(2, "conformance --target model KH --workload-time 1m", &["--workload-time: no workload is selected"]);
+    prints(3, "conformance --target model workload", &["skip", "servers that the suite's clients can connect to"]);
+}
+
+#[test]
+fn history_gives_one_verdict_however_it_was_saved() {
+    let (home, (first, rest)) = (scratch("home"), LOST_RECORD.split_once('\n').expect("lines"));
+    let reversed = rest.lines().rev().map(|line| format!("{first}\n\n  {line}\n")).collect::<String>();
+    let utf16 = "\u{feff}".encode_utf16().chain(LOST_RECORD.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let saved = [LOST_RECORD.into(), format!("\u{feff}{}", LOST_RECORD.replace('\n', "\r\n")).into_bytes(), reversed.into_bytes(), utf16];
+    let verdicts = saved.map(|bytes: Vec<u8>| {
+        fs::write(home.join("h.jsonl"), bytes).expect("a history");
+        ends(1, &["history", utf8(&home.join("h.jsonl"))])
+    });
+    contains(&verdicts[0], &["acknowledged", "isr/safety/3", "operations: violated"]);
+    assert!(verdicts.iter().all(|verdict| *verdict == verdicts[0]), "{verdicts:#?}");
+}
+
+#[test]
+fn history_that_is_empty_or_cut_off_does_not_pass() {
+    for (input, code, message) in [
+        ("", 2, "found no lines"),
+        ("{\"history\":\"kafka\"}", 3, "no operation succeeded"),
+        ("{\"history\":\"kafka\"}\n{\"op\":\"fetch\",", 2, "line 2: "),
+    ] {
+        let output = fed(&mut command(&["history", "-"]), input);
+        assert_eq!(output.status.code(), Some(code), "{input}");
+        contains(&text(&output), &[message]);
+    }
+}
