@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_client::{ClientError, ClusterConfig, Connection};
-use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::scenario::{Member, ScenarioKind};
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::describe_quorum::response::Node;
@@ -17,6 +18,7 @@ use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::system::{Cluster, ReusableNodes, runtime};
 use crate::wire::{Listener, Wire, connection_config, describe_quorum};
+use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 
 /// The timeout for the warm-up record while classes are being recorded.
@@ -88,7 +90,7 @@ impl Started {
     /// unusable.
     fn again(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Option<Cluster> {
         let (mut nodes, left) = self.kept.borrow_mut().take()?;
-        if !nodes.are(ids, config) || (nodes.is_used && !self.reuses) {
+        if !nodes.are(ids, config) || !self.starter.would_start(&nodes) || (nodes.is_used && !self.reuses) {
             return None;
         }
         // A failure here is not the next scenario's fault, so it gets new nodes.
@@ -126,6 +128,11 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
+fn brokers_alone(setup: &Setup) -> Vec<i32> {
+    let is_alone = |node: &&Member| !setup.controllers.is_empty() && !setup.controllers.contains(node);
+    setup.cluster.iter().filter(is_alone).map(|node| node.0.into()).collect()
+}
+
 fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
@@ -135,6 +142,23 @@ fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
 impl Builder for Started {
     fn name(&self) -> String {
         self.starter.launch.name().to_owned()
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.kept.borrow_mut().take();
+        workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
+    }
+
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
@@ -151,6 +175,12 @@ impl Builder for Started {
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() {
+            return Err(Fault::Unsupported(
+                "nodes that are only brokers, while the voters change".to_owned(),
+            ));
+        }
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
         // Two clusters at once may not be possible.
@@ -166,6 +196,11 @@ impl Builder for Started {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone)
+        {
+            return Err(Fault::Unsupported("nodes that are only brokers".to_owned()));
+        }
         let cluster = match self.again(&ids, &config) {
             Some(cluster) => cluster,
             None => self.afresh(&ids, &config)?,
@@ -238,6 +273,15 @@ async fn controllers(connection: &Connection) -> Result<Vec<Node>, ClientError> 
 impl Builder for Reached {
     fn name(&self) -> String {
         format!("kafka:{}", self.bootstrap)
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        let addresses = self.places.iter().map(|(id, place)| (*id, place.broker_address()));
+        workload::run(&Clusters::Brokers(addresses.collect()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

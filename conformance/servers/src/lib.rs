@@ -54,6 +54,7 @@ mod compat;
 mod ensemble;
 mod faults;
 mod features;
+mod held_messages;
 mod launch;
 mod nodes;
 mod offers;
@@ -68,6 +69,7 @@ mod system;
 mod trailing;
 mod voters;
 mod wire;
+mod workload;
 
 pub use adapted::Adapted;
 pub use build::{Reached, Started};

@@ -20,7 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance_suite::scenario::{Member, Role};
+use highwater_conformance_suite::scenario::{Member, Role, ScenarioKind};
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
@@ -28,6 +29,7 @@ use tokio::runtime::Runtime;
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
+use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 use server::Server;
 use system::{Ensemble, ReusableNodes};
@@ -116,6 +118,7 @@ impl StartedEnsemble {
     ) -> Result<Nodes, Fault> {
         let reuses = self.starter.launch.file.reuse;
         let former = self.kept.borrow_mut().take();
+        let former = former.filter(|nodes| self.starter.would_start(nodes));
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // A failure here is not the next scenario's fault, so it gets new servers.
             if nodes.repair().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
@@ -130,6 +133,23 @@ impl StartedEnsemble {
 impl Builder for StartedEnsemble {
     fn name(&self) -> String {
         self.starter.launch.name().to_owned()
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.kept.borrow_mut().take();
+        workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
+    }
+
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
@@ -188,6 +208,14 @@ impl ReachedEnsemble {
 impl Builder for ReachedEnsemble {
     fn name(&self) -> String {
         format!("zookeeper:{}", self.addresses.join(","))
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        workload::run(&Clusters::Servers(self.addresses.clone()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

@@ -143,7 +143,12 @@ impl Launch {
 
     /// The node ids of the cluster size that most cases need.
     pub(crate) fn usual_ids(&self) -> Vec<i32> {
-        (1..).take(self.sizes().into_iter().min_by_key(|size| size.abs_diff(3)).unwrap_or(1)).collect()
+        (1..).take(self.nearest_size(3)).collect()
+    }
+
+    /// The supported cluster size that is nearest to this one.
+    pub(crate) fn nearest_size(&self, wanted: usize) -> usize {
+        self.sizes().into_iter().min_by_key(|size| size.abs_diff(wanted)).unwrap_or(1)
     }
 
     /// The node ids of its smallest cluster.
@@ -178,6 +183,16 @@ impl Launch {
         }
     }
 
+    fn advertises(&self) -> bool {
+        self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host")
+    }
+
+    /// Whether links can be cut by proxies, even if namespaces are preferred.
+    pub(crate) fn allows_proxies(&self) -> bool {
+        let is_listed = self.file.cuts.as_ref().is_none_or(|cuts| cuts.contains(&Method::Proxies));
+        is_listed && self.advertises() && self.survives(Injected::Cut) && self.sizes() != [1]
+    }
+
     /// How links are cut here, or why they cannot be.
     pub(crate) fn method(&self) -> Result<Method, String> {
         if !self.survives(Injected::Cut) || self.sizes() == [1] {
@@ -185,10 +200,8 @@ impl Launch {
         }
         let mut obstacles = Vec::new();
         for &method in self.file.cuts.as_deref().unwrap_or(&[Method::Proxies, Method::Namespaces]) {
-            let advertises =
-                self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host");
             obstacles.push(match method {
-                Method::Proxies if advertises => return Ok(method),
+                Method::Proxies if self.advertises() => return Ok(method),
                 Method::Proxies => {
                     "for proxies, let nodes reach each other at {{advertised.PORT}}".to_owned()
                 }

@@ -52,12 +52,14 @@ pub fn run(
     }
     let mut first = target.builder()?;
     let (name, can) = (first.name(), first.capabilities());
+    let searched = &can - &first.capabilities_on_request();
     target.find_at_once(first.as_mut(), observer);
     drop(first);
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner = Runner { target, plan, options, observer, name, can, is_live, is_simulated, is_dynamic };
+    let runner =
+        Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -68,10 +70,26 @@ pub fn run(
             }
         }
     }
+    let workloads: Vec<&Part> = plan.parts.iter().filter(|part| part.is_workload()).collect();
+    let mut skipped = Vec::new();
+    for part in &workloads {
+        let has_failed = options.fail_fast && explored.cases.iter().any(|case| case.violates);
+        let case = if has_failed {
+            runner.unfinished(part, "not started: an earlier case failed")
+        } else {
+            runner.workload(part)?
+        };
+        observer.explored(&case);
+        if case.verdict == Verdict::Skip { &mut skipped } else { &mut explored.cases }.push(case);
+    }
+    // A target has at most one of the two protocols, so report a skip only if nothing else was requested.
+    if skipped.len() == plan.parts.len() {
+        explored.cases.append(&mut skipped);
+    }
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
     let kinds: BTreeSet<Kind> =
-        plan.parts.iter().filter(|part| part.fuzzed.is_none()).map(Part::kind).collect();
+        plan.parts.iter().filter(|part| part.plays_scenarios()).map(Part::kind).collect();
     let is_searchable = |kind: Kind| runner.heads(kind).is_ok();
     for kind in &kinds {
         let later = kinds.iter().filter(|other| *other > kind && is_searchable(**other));
@@ -99,8 +117,10 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     /// The target's own name, as in the skips of the written cases.
-    name: String,
+    pub(super) name: String,
     can: BTreeSet<Capability>,
+    /// The capabilities that the search uses.
+    searched: BTreeSet<Capability>,
     /// Whether the target supports only the live level.
     is_live: bool,
     /// Whether its live groups run in simulated time.
@@ -116,7 +136,7 @@ impl Runner<'_> {
             .plan
             .parts
             .iter()
-            .filter(|part| part.kind() == kind && part.fuzzed.is_none())
+            .filter(|part| part.kind() == kind && part.plays_scenarios())
             // Few targets run in simulated time, so report the skip only if this part runs alone.
             .filter(|part| part.id != SEARCH_LIVE || self.is_simulated || self.plan.parts.len() == 1)
             .copied()
@@ -172,7 +192,7 @@ impl Runner<'_> {
         } else if kind.about == ScenarioKind::Quorum && !kind.is_dynamic && self.is_live {
             Ok(super::quorum::live::heads())
         } else {
-            kind.domain().heads(&self.can).map_err(Capability::word)
+            kind.domain().heads(&self.searched).map_err(Capability::word)
         }
     }
 
@@ -183,7 +203,7 @@ impl Runner<'_> {
             LIVE_RUNS
         } else if !is_default || about == ScenarioKind::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
-        } else if self.can.contains(&Capability::LateMessages) && !self.target.starts_processes {
+        } else if self.searched.contains(&Capability::LateMessages) && !self.target.starts_processes {
             EXTERNAL_SIMULATED_RUNS
         } else {
             EXTERNAL_RUNS

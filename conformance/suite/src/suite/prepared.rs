@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
+use crate::scenario::ScenarioKind;
 use crate::targets::design::Design;
+use crate::targets::workload::{WorkloadReport, WorkloadRequest};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 #[derive(Default)]
@@ -66,6 +68,14 @@ impl Builder for Prepared {
         self.builder.capabilities()
     }
 
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.builder.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.builder.request(needs);
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         self.prepare(setup)?;
         self.builder.build(setup)
@@ -82,6 +92,14 @@ impl Builder for Prepared {
 
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
         self.builder.fuzz(core, seed)
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.builder.workload(about, request)
     }
 
     fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
