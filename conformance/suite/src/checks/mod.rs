@@ -167,3 +167,8 @@ pub(crate) fn is_data_loss(clause: &str) -> bool {
     ];
     OF_BROKERS.contains(&clause) || OF_OTHERS.contains(&clause)
 }
+
+/// Whether a stall alone can violate this clause. Two candidates lead if one is not scheduled in time to give up.
+pub(crate) fn relies_on_clocks(clause: &str) -> bool {
+    clause == "zk-election/safety/2"
+}

@@ -9,6 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use super::Target;
+use crate::checks::relies_on_clocks;
 use crate::play::{Failure, Verdict, live};
 use crate::scenario::{Scenario, ScenarioKind};
 use crate::targets::Capability;
@@ -23,9 +24,6 @@ const SAMPLE: Duration = Duration::from_millis(200);
 
 /// How a verdict that the machine's slowness prevented begins.
 const SLOW: &str = "the machine was too slow";
-
-/// Two candidates believe that they lead if one is not scheduled in time to give up.
-const RELIES_ON_CLOCKS: &str = "zk-election/safety/2";
 
 /// Whether the target plays this scenario in real time.
 pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
@@ -85,7 +83,7 @@ fn confirmed_under<T>(
 fn depends_on_timing(failure: &Failure) -> bool {
     let mut after_within = failure.expected.split("within ").skip(1);
     let has_deadline = after_within.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-    has_deadline || failure.invariant.as_ref().is_none_or(|clause| clause == RELIES_ON_CLOCKS)
+    has_deadline || failure.invariant.as_deref().is_none_or(relies_on_clocks)
 }
 
 /// Also describes the longest stall during `work`, if there was one.
