@@ -226,6 +226,38 @@ fn killed_leader_is_replaced_and_comes_back_with_what_was_written() {
 }
 
 #[test]
+fn faults_reach_the_messages_of_clients_and_of_followers() {
+    let directory = scratch();
+    let cluster = Running::start(directory.path(), &["--nodes", "3", "--faults"], 3);
+    let follower = follower_of(&cluster.create_topic(3));
+    cluster.order(&["fault", "add", "drop Produce response to clients topic=orders"]);
+    assert_eq!((cluster.write("one"), cluster.write("two")), (0, 1));
+    contains(&cluster.order(&["fault", "wait"]), &["-> client: Produce response", "offset=0"]);
+    cluster.order(&["fault", "add", &format!("hold all Fetch response to n{follower} topic=orders")]);
+    assert_eq!(cluster.write("three"), 2);
+    until("the follower is out", || cluster.partition().filter(|now| !now.isr.contains(&follower)));
+    let listed: Value = serde_json::from_str(&cluster.order(&["fault", "list", "--json"])).expect("JSON");
+    assert_eq!(listed["violations"], serde_json::json!([]));
+    assert!(listed["checks"]["kraft/vote/1"].is_u64() && listed["checks"]["isr/read/3"].is_u64(), "{listed}");
+    assert!(listed["faults"][1]["held"][0]["message"].is_string(), "{listed}");
+    contains(&cluster.order(&["fault", "clear"]), &["removed 2 faults"]);
+    until("it is back", || cluster.partition().filter(|now| now.isr.contains(&follower)));
+    let place = directory.path().display();
+    prints(
+        2,
+        &format!("cluster fault add drop any to n9 --dir {place}"),
+        &["found node 9, expected one of [1,2,3]"],
+    );
+    prints(2, &format!("cluster fault add lose Produce --dir {place}"), &["expected an action"]);
+    cluster.order(&["fault", "add", "hold", "EndTxn", "request"]);
+    prints(
+        1,
+        &format!("cluster fault wait --timeout 1ms --dir {place}"),
+        &["fault 3 has matched no message"],
+    );
+}
+
+#[test]
 fn paused_follower_leaves_the_isr_and_comes_back_when_it_is_resumed() {
     let directory = scratch();
     let cluster = Running::start(directory.path(), &["--nodes", "3"], 3);

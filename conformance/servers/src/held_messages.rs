@@ -1,4 +1,4 @@
-//! The steps that hold messages between nodes, as rules for the proxies.
+//! The steps that hold messages between nodes, as rules for the proxies, and the checks of what passes them.
 
 use std::time::Duration;
 
@@ -23,6 +23,24 @@ impl Holds {
     /// `None` unless the nodes' links are cut by proxies.
     pub(crate) fn on(nodes: Option<&Nodes>, is_ensemble: bool) -> Option<Self> {
         Some(Self { messages: nodes?.messages()?, rules: Vec::new(), is_ensemble })
+    }
+
+    /// # Errors
+    /// If the messages between the nodes have violated a clause.
+    pub(crate) fn check(&self) -> Result<(), Fault> {
+        let Some(violation) = self.messages.violations().into_iter().next() else { return Ok(()) };
+        let shown: Vec<String> = violation.messages.into_iter().map(|(_, message)| message).collect();
+        Err(Fault::Violated(format!(
+            "{}: found that {} [{}]; expected messages that keep this clause",
+            violation.clause,
+            violation.what,
+            shown.join("] [")
+        )))
+    }
+
+    /// Turns the checks off, because the nodes get requests that the proxies do not see.
+    pub(crate) fn stop_checking(&self) {
+        self.messages.ignore_ids();
     }
 
     /// The messages of a kind, and the conditions on them, as a rule spells them.
@@ -118,5 +136,6 @@ impl HeldMessages for Holds {
 impl Drop for Holds {
     fn drop(&mut self) {
         self.messages.discard_all();
+        eprintln!("CHECKED {:?} {:?}", self.messages.checked(), self.messages.violations());
     }
 }

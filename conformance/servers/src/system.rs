@@ -112,8 +112,9 @@ impl Cluster {
     }
 
     /// # Errors
-    /// If a node exited unexpectedly.
+    /// If a node exited unexpectedly, or has sent a message that it must not.
     fn check(&mut self) -> Result<(), Fault> {
+        self.holds.iter().try_for_each(Holds::check).inspect_err(|_| self.is_clean = false)?;
         self.nodes.as_mut().map_or(Ok(()), Nodes::check).map_err(|fault| self.spoiled(fault))
     }
 
@@ -294,6 +295,7 @@ impl Clients for Cluster {
 
 impl Probes for Cluster {
     fn ask(&mut self, node: Member, question: &ProbeRequest) -> Result<ProbeResponse, Fault> {
+        self.holds.iter().for_each(Holds::stop_checking);
         let topic = question.topic().map(|topic| self.real(topic)).unwrap_or_default();
         let answer = self.of_node(node, async |wire| wire.probe(node, &topic, question).await.map(Some))?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} is not running")))

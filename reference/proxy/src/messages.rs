@@ -308,7 +308,8 @@ impl Messages {
         lock(&self.0.checks).stop_counting();
     }
 
-    /// Turns off all checks, because the nodes call themselves by other ids than their proxies do.
+    /// Turns off all checks, and stops trusting the ids in messages. For nodes that call themselves by other ids than their
+    /// proxies do, or that get forged messages.
     pub fn ignore_ids(&self) {
         lock(&self.0.checks).ignore_ids();
     }

@@ -114,9 +114,10 @@ impl Ensemble {
     }
 
     /// # Errors
-    /// If a server exited unexpectedly.
+    /// If a server exited unexpectedly, or has sent a message that it must not.
     fn check(&mut self) -> Result<(), Fault> {
         let checked = self.nodes.as_mut().map_or(Ok(()), Nodes::check);
+        let checked = checked.and_then(|()| self.holds.iter().try_for_each(Holds::check));
         self.is_clean &= checked.is_ok();
         checked
     }
