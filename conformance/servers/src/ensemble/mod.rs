@@ -20,7 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance_suite::scenario::{Member, Role};
+use highwater_conformance_suite::scenario::{Member, Role, ScenarioKind};
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
@@ -28,6 +29,7 @@ use tokio::runtime::Runtime;
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
+use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 use server::Server;
 use system::{Ensemble, ReusableNodes};
@@ -72,6 +74,7 @@ impl StartedEnsemble {
     /// The cause, the server's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
         let nodes = self.servers(&runtime()?, &self.starter.launch.usual_ids(), &BTreeMap::new())?;
+        self.starter.launch.footprint.get_or_init(|| nodes.footprint());
         *self.kept.borrow_mut() = Some(nodes);
         Ok(self)
     }
@@ -132,6 +135,15 @@ impl Builder for StartedEnsemble {
         self.starter.launch.name().to_owned()
     }
 
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.kept.borrow_mut().take();
+        workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
+    }
+
     fn capabilities_on_request(&self) -> BTreeSet<Capability> {
         self.starter.capabilities_on_request()
     }
@@ -144,13 +156,17 @@ impl Builder for StartedEnsemble {
         &of_services() | &self.starter.capabilities()
     }
 
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.starter.at_once(asked, || drop(self.kept.take()))
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();
         ids.sort_unstable();
-        let runtime = runtime()?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        let runtime = runtime()?;
         let mut nodes = self.servers(&runtime, &ids, &config)?;
         nodes.is_used = true;
         let addresses = addresses(&nodes);
@@ -192,6 +208,14 @@ impl ReachedEnsemble {
 impl Builder for ReachedEnsemble {
     fn name(&self) -> String {
         format!("zookeeper:{}", self.addresses.join(","))
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        workload::run(&Clusters::Servers(self.addresses.clone()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

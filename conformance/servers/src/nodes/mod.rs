@@ -1,6 +1,7 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
 mod cuts;
+mod footprint;
 mod instance;
 mod layout;
 
@@ -16,6 +17,7 @@ use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_proxy::Messages;
+use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
@@ -24,6 +26,7 @@ use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout, ProcessRef, identity};
 use crate::{Launch, Place};
 use cuts::Cuts;
+pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
 
@@ -98,7 +101,9 @@ impl Nodes {
         let scratch = Scratch::new("hw-nodes-")?;
         let mut ports = Reservations::default();
         let mut layout = Layout::default();
-        layout.sites = layout::sites(launch, plan, scratch.path(), &mut ports)?;
+        let has_namespaces = plan.method == Some(Method::Namespaces);
+        let network = has_namespaces.then(|| Network::beside_others(plan.ids)).transpose()?;
+        layout.sites = layout::sites(launch, plan, network.as_ref(), scratch.path(), &mut ports)?;
         layout.cluster_id = identity();
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
@@ -117,7 +122,7 @@ impl Nodes {
             audited: Instant::now(),
             is_used: false,
             processes: BTreeMap::new(),
-            cuts: plan.method.map(|method| Cuts::new(method, &layout)).transpose()?,
+            cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
             layout,
             _directories: (scratch, cache.clone()),
             _ports: ports,
@@ -315,11 +320,16 @@ impl Nodes {
     }
 
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), Fault> {
-        let (signal, within) = (self.launch.node.stop_signal.into(), self.launch.node.stop_timeout.0);
-        match self.end(id, |process| process.stop(signal, within))? {
+        match self.stop_within(id, self.launch.node.stop_timeout.0)? {
             true => Ok(()),
             false => Err(self.instance(ProcessRef::Node(id)).never_stopped()),
         }
+    }
+
+    /// Returns whether the node stopped in time. If not, it is killed.
+    pub(crate) fn stop_within(&mut self, id: i32, time: Duration) -> Result<bool, Fault> {
+        let signal = self.launch.node.stop_signal.into();
+        self.end(id, |process| process.stop(signal, time))
     }
 
     fn wipe(&mut self, id: i32) -> Result<(), Fault> {

@@ -64,7 +64,12 @@ pub fn unfinished(target: &Target, plan: &Plan, options: &Options, part: &Part, 
 /// command names those too.
 fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> String {
     let mut words = vec![format!("highwater conformance {}", target.flags(options.seed))];
-    words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
+    if part.is_workload() {
+        words.extend(plan.workload.time.map(|time| format!("--workload-time {}s", time.as_secs().max(1))));
+        words.extend(plan.workload.nodes.map(|nodes| format!("--nodes {nodes}")));
+    } else {
+        words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
+    }
     let schedules = plan.schedules.filter(|_| part.is_search());
     words.extend(schedules.map(|count| format!("--schedules {count}")));
     let needed = |other: &&Part| {
@@ -101,8 +106,12 @@ impl Runner<'_> {
                 // A failure seen once is a violation, even if it does not reproduce.
                 Err(why) => {
                     case.because = Some(format!("a schedule of {long} steps failed, but {why}"));
-                    case.scenario = scenario(&job.head, &run.steps).to_string();
-                    run.verdict.clone()
+                    let whole = scenario(&job.head, &run.steps);
+                    let played = Played::new(run.verdict.clone(), run.scenes.clone());
+                    let subject = self.target.subject(part.id, &whole, &case.repeat);
+                    case.story = (!played.scenes.is_empty()).then(|| story::tell(&subject, &played));
+                    case.scenario = whole.to_string();
+                    played.verdict
                 }
             };
             case.failure = verdict.failure().cloned();

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
+use crate::scenario::ScenarioKind;
 use crate::targets::design::Design;
+use crate::targets::workload::{WorkloadReport, WorkloadRequest};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 #[derive(Default)]
@@ -12,6 +14,8 @@ pub(super) struct TargetInfo {
     design: Mutex<Option<Design>>,
     /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
+    /// How many systems of a target of processes run at once.
+    pub(super) at_once: OnceLock<usize>,
 }
 
 impl TargetInfo {
@@ -88,6 +92,18 @@ impl Builder for Prepared {
 
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
         self.builder.fuzz(core, seed)
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.builder.workload(about, request)
+    }
+
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.builder.at_once(asked)
     }
 
     fn design(&self) -> Design {

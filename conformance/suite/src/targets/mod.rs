@@ -31,6 +31,7 @@ pub mod events;
 pub mod live;
 pub mod probe;
 pub mod voters;
+pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,7 +41,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::scenario::Capability;
 
-use crate::scenario::{Kind, Member, Role, Value};
+use crate::scenario::{Kind, Member, Role, ScenarioKind, Value};
 use events::Event;
 
 /// Why an act failed.
@@ -177,6 +178,15 @@ pub trait Builder {
         design::Design::default()
     }
 
+    /// How many of its systems can run at once on this machine, each with its own builder. `asked` is the user's
+    /// wish. Called at most once, and only for a [`Target::of_processes`](crate::suite::Target::of_processes).
+    ///
+    /// # Errors
+    /// Why its systems would disturb each other. They then run one at a time.
+    fn at_once(&mut self, _asked: Option<usize>) -> Result<usize, String> {
+        Ok(1)
+    }
+
     /// Returns a reason if further cases would only repeat the last failure. A run then skips them.
     fn unusable(&self) -> Option<String> {
         None
@@ -190,6 +200,18 @@ pub trait Builder {
     /// [`Fault::Unsupported`] by default.
     fn fuzz(&mut self, _core: &str, _seed: u64) -> Result<(), Fault> {
         Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
+    }
+
+    /// Runs concurrent clients on this kind of system while faults are injected, and checks their history.
+    ///
+    /// # Errors
+    /// If no system can be built. [`Fault::Unsupported`] by default.
+    fn workload(
+        &mut self,
+        _about: ScenarioKind,
+        _request: &workload::WorkloadRequest<'_>,
+    ) -> Result<workload::WorkloadReport, Fault> {
+        Err(Fault::Unsupported("servers that the suite's clients can connect to".to_owned()))
     }
 }
 
