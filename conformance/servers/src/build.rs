@@ -24,6 +24,14 @@ use crate::{Launch, Place, Product};
 /// The timeout for the warm-up record while classes are being recorded.
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 
+/// The timeouts for scenarios with nodes that are only brokers. These take several steps between a cut and the end of a session
+/// or of a follower's lag, and count on a held request being sent again three times within two sessions.
+const TIMEOUTS_WITH_BROKERS_ALONE: [(&str, &str); 3] = [
+    ("broker.session.timeout.ms", "5000"),
+    ("replica.lag.time.max.ms", "8000"),
+    ("controller.socket.timeout.ms", "3000"),
+];
+
 /// The response timeout for an existing cluster.
 const RESPONSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
@@ -195,11 +203,17 @@ impl Builder for Started {
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
-        let config = self.starter.launch.admit(ids.len(), config)?;
+        let mut config = self.starter.launch.admit(ids.len(), config)?;
         self.starter.brokers_alone = brokers_alone(setup);
         if !self.starter.brokers_alone.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone)
         {
             return Err(Fault::Unsupported("nodes that are only brokers".to_owned()));
+        }
+        if !self.starter.brokers_alone.is_empty() {
+            let timeouts = TIMEOUTS_WITH_BROKERS_ALONE.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            let mut timeouts = self.starter.launch.admit(ids.len(), timeouts.into())?;
+            timeouts.append(&mut config);
+            config = timeouts;
         }
         let cluster = match self.again(&ids, &config) {
             Some(cluster) => cluster,

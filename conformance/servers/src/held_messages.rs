@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_conformance_suite::scenario::{Kind, MessageSelector};
+use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector};
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::HeldMessages;
 use highwater_proxy::{Held, Messages, Rule, RuleId};
@@ -43,6 +43,12 @@ impl Holds {
         self.messages.ignore_ids();
     }
 
+    /// The rules that still wait for a message to or from this node.
+    pub(crate) fn waiting_at(&self, node: Member) -> usize {
+        let unmatched = self.messages.rules().into_iter().filter(|status| status.matched == 0);
+        unmatched.filter(|status| status.rule.nodes().contains(&node.0.into())).count()
+    }
+
     /// The messages of a kind, and the conditions on them, as a rule spells them.
     fn spelled(&self, kind: Kind) -> Option<(&'static str, &'static str)> {
         let (partitions, metadata) = ("topic!=__cluster_metadata", "topic=__cluster_metadata");
@@ -67,7 +73,8 @@ impl Holds {
             (true, Kind::NewLeader) => ("NEWLEADER", ""),
             (true, Kind::AckNewLeader) => ("NEWLEADER-ACK", ""),
             (true, Kind::UpToDate) => ("UPTODATE", ""),
-            (true, Kind::Proposal) => ("PROPOSAL,INFORM", ""),
+            // The sessions with which the suite reads are not part of the scenario.
+            (true, Kind::Proposal) => ("PROPOSAL,INFORM", "path=/*"),
             (true, Kind::Ack) => ("ACK", ""),
             (true, Kind::Commit) => ("COMMIT", ""),
             (true, Kind::Ping) => ("PING", ""),

@@ -493,9 +493,23 @@ impl Wire {
     /// The active controller and its epoch, according to a node. Fails with [`Fault::Unsupported`] if no
     /// broker is ever the controller.
     pub(crate) async fn controller(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
-        if self.connections(node)?.place.controller.is_none() {
+        if self.connections(node)?.place.controller.is_some() {
+            return self.controller_by_fetch(node).await;
+        } else if !self.has_controller_port() {
             return self.controller_by_quorum(node, Listener::Broker).await;
         }
+        // A node that is only a broker would forward the question, and wait for as long as it is cut off.
+        for other in self.members() {
+            if self.connections(other)?.place.controller.is_some()
+                && let Some(known) = self.controller_by_fetch(other).await?
+            {
+                return Ok(Some(known));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn controller_by_fetch(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
         let partition = FetchPartition {
             current_leader_epoch: 1,
             last_fetched_epoch: 0,

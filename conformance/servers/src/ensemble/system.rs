@@ -3,9 +3,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member};
+use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member, Role};
 use highwater_conformance_suite::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use highwater_conformance_suite::targets::ensemble::{
     CandidateStatus, Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Znode,
@@ -28,6 +28,8 @@ pub(crate) type ReusableNodes = Rc<RefCell<Option<Nodes>>>;
 
 /// The timeout for forcibly ending a client's session.
 const EXPIRING: Duration = Duration::from_secs(20);
+/// How long a server that responds is given to join a leader, while a step waits for one of its messages.
+const JOINING: Duration = Duration::from_secs(2);
 /// The timeout for cleaning up after a scenario.
 const SWEEPING: Duration = Duration::from_secs(5);
 
@@ -132,9 +134,31 @@ impl Ensemble {
         }
         self.check()?;
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
+        let waiting = self.holds.as_ref().map_or(0, |holds| holds.waiting_at(node));
         let done = nodes.inject(node, injection);
         self.is_clean &= !matches!(done, Err(Fault::Broken(_)));
-        done
+        done?;
+        match injection {
+            Injection::Start | Injection::Wipe if waiting > 0 => self.let_start(node, waiting),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until a server that has just been started serves or has a message held, or has had the time to. A step that
+    /// expects that message may be in a hurry, and how long a process takes to start is not what it is about.
+    fn let_start(&mut self, node: Member, waiting: usize) -> Result<(), Fault> {
+        let mut deadline = Instant::now() + self.nodes.as_ref().map_or(JOINING, Nodes::ready_timeout);
+        while Instant::now() < deadline
+            && self.holds.as_ref().is_some_and(|holds| holds.waiting_at(node) == waiting)
+        {
+            match self.server(node)?.map(|view| view.role) {
+                Some(Role::Leader | Role::Follower) => break,
+                Some(_) => deadline = deadline.min(Instant::now() + JOINING),
+                None => {}
+            }
+            std::thread::sleep(super::LOOK);
+        }
+        Ok(())
     }
 
     /// Returns a client, creating it on first use.

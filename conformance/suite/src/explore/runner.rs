@@ -25,6 +25,8 @@ const CORPUS_MAX: usize = 500;
 const EXHAUSTIVE_SHARE: u32 = 6;
 /// Default number of schedules per part on an external cluster or ensemble, where each takes seconds.
 const EXTERNAL_RUNS: usize = 8;
+/// The same, for generated tests that each need a system of their own.
+const ON_REQUEST_RUNS: usize = 2;
 /// The same, for a target that can hold individual messages, as simulated ones can.
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
 /// The same, for a library that runs its own timers.
@@ -58,7 +60,8 @@ pub fn run(
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner = Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
+    let runner =
+        Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -212,6 +215,9 @@ impl Runner<'_> {
     fn generated(&self, search: &mut Search<'_>, about: ScenarioKind, scenarios: &[Scenario]) -> String {
         let (mut jobs, limit) =
             (scenarios.iter().map(Job::of).collect::<Vec<_>>(), self.default_limit(about));
+        let is_usual = |one: &Scenario| needs(one).is_subset(&self.searched);
+        let is_on_request = self.searched != self.can && !scenarios.iter().any(is_usual);
+        let limit = if is_on_request && limit == EXTERNAL_RUNS { ON_REQUEST_RUNS } else { limit };
         if limit < jobs.len() {
             Rng::with_seed(self.options.seed).shuffle(&mut jobs);
         }
