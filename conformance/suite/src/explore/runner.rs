@@ -119,7 +119,7 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     /// The target's own name, as in the skips of the written cases.
-    name: String,
+    pub(super) name: String,
     can: BTreeSet<Capability>,
     /// The capabilities that the search uses.
     searched: BTreeSet<Capability>,
