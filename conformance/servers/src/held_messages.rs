@@ -143,6 +143,5 @@ impl HeldMessages for Holds {
 impl Drop for Holds {
     fn drop(&mut self) {
         self.messages.discard_all();
-        eprintln!("CHECKED {:?} {:?}", self.messages.checked(), self.messages.violations());
     }
 }
