@@ -25,11 +25,11 @@ use crate::{Launch, Place, Product};
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// The timeouts for scenarios with nodes that are only brokers. These take several steps between a cut and the end of a session
-/// or of a follower's lag, and count on a held request being sent again three times within two sessions.
+/// or of a follower's lag, and count on three attempts at a request taking between one session and three.
 const TIMEOUTS_WITH_BROKERS_ALONE: [(&str, &str); 3] = [
-    ("broker.session.timeout.ms", "5000"),
+    ("broker.session.timeout.ms", "3000"),
     ("replica.lag.time.max.ms", "8000"),
-    ("controller.socket.timeout.ms", "3000"),
+    ("controller.socket.timeout.ms", "2500"),
 ];
 
 /// The response timeout for an existing cluster.
