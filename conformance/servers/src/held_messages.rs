@@ -1,8 +1,8 @@
-//! The steps that hold messages between nodes, as rules for the proxies.
+//! The steps that hold messages between nodes, as rules for the proxies, and the checks of what passes them.
 
 use std::time::Duration;
 
-use highwater_conformance_suite::scenario::{Kind, MessageSelector};
+use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector};
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::HeldMessages;
 use highwater_proxy::{Held, Messages, Rule, RuleId};
@@ -23,6 +23,30 @@ impl Holds {
     /// `None` unless the nodes' links are cut by proxies.
     pub(crate) fn on(nodes: Option<&Nodes>, is_ensemble: bool) -> Option<Self> {
         Some(Self { messages: nodes?.messages()?, rules: Vec::new(), is_ensemble })
+    }
+
+    /// # Errors
+    /// If the messages between the nodes have violated a clause.
+    pub(crate) fn check(&self) -> Result<(), Fault> {
+        let Some(violation) = self.messages.violations().into_iter().next() else { return Ok(()) };
+        let shown: Vec<String> = violation.messages.into_iter().map(|(_, message)| message).collect();
+        Err(Fault::Violated(format!(
+            "{}: found that {} [{}]; expected messages that keep this clause",
+            violation.clause,
+            violation.what,
+            shown.join("] [")
+        )))
+    }
+
+    /// Turns the checks off, because the nodes get requests that the proxies do not see.
+    pub(crate) fn stop_checking(&self) {
+        self.messages.ignore_ids();
+    }
+
+    /// The rules that still wait for a message to or from this node.
+    pub(crate) fn waiting_at(&self, node: Member) -> usize {
+        let unmatched = self.messages.rules().into_iter().filter(|status| status.matched == 0);
+        unmatched.filter(|status| status.rule.nodes().contains(&node.0.into())).count()
     }
 
     /// The messages of a kind, and the conditions on them, as a rule spells them.
@@ -49,7 +73,8 @@ impl Holds {
             (true, Kind::NewLeader) => ("NEWLEADER", ""),
             (true, Kind::AckNewLeader) => ("NEWLEADER-ACK", ""),
             (true, Kind::UpToDate) => ("UPTODATE", ""),
-            (true, Kind::Proposal) => ("PROPOSAL,INFORM", ""),
+            // The sessions with which the suite reads are not part of the scenario.
+            (true, Kind::Proposal) => ("PROPOSAL,INFORM", "path=/*"),
             (true, Kind::Ack) => ("ACK", ""),
             (true, Kind::Commit) => ("COMMIT", ""),
             (true, Kind::Ping) => ("PING", ""),
