@@ -10,6 +10,7 @@
 
 mod anomaly;
 mod faults;
+mod fields;
 #[doc(hidden)]
 pub mod kafka;
 mod lines;

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fields::{fields, is_default};
 use crate::lines::Header;
 use crate::operation::{Fault, Node, Operation, Outcome, Protocol};
 use crate::{History, Operations};
@@ -54,22 +55,6 @@ pub enum Op {
     OffsetCommit(Commit),
     OffsetDelete(Commit),
     OffsetFetch(Commit),
-}
-
-/// Defines structs whose fields after the `;` may be absent.
-macro_rules! fields {
-    ($($name:ident { $($required:ident: $type:ty),*; $($optional:ident: $inner:ty),* $(,)? })+) => {$(
-        #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields)]
-        pub struct $name {
-            $(pub $required: $type,)*
-            $(#[serde(default, skip_serializing_if = "is_default")] pub $optional: $inner,)*
-        }
-    )+};
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 fields! {

@@ -1,35 +1,206 @@
-//! The clients of ZooKeeper's protocol.
+//! The clients of ZooKeeper's protocol (`specs/workloads.md`).
+//!
+//! ```text
+//! clients ──► requests: draws operations ──► session: sends and records them ──► codec, connection
+//! ```
+
+mod clients;
+mod codec;
+mod connection;
+mod ending;
+mod requests;
+mod session;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use fastrand::Rng;
-use highwater_conformance_history::operation::Node;
-use highwater_conformance_history::zookeeper::Op;
+use highwater_conformance_history::operation::{Node, Outcome};
+use highwater_conformance_history::zookeeper::{Leader, Op};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep};
 
+use super::recorder::lock;
 use super::{Context, Nemesis, Stop, Workload};
+use clients::{Client, Role};
+use connection::Report;
+use requests::{Layout, Requests};
+use session::Session;
 
-pub(super) struct ZooKeeper;
+/// How often each server is asked whether it leads.
+const POLL: Duration = Duration::from_millis(100);
+
+/// What a server is taken for if it does not say its version.
+const OLDEST: (u32, u32) = (3, 4);
+
+/// The timeout of the session that lasts through the restarts at the end.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long the clients may take to close their sessions.
+const CLOSING: Duration = Duration::from_secs(30);
+
+/// The last zxid of each server that says that it leads.
+type Leaders = Arc<Mutex<BTreeMap<Node, i64>>>;
+
+pub(super) struct ZooKeeper {
+    context: Context<Op>,
+    /// The session that creates the znodes, and reads them at the end.
+    session: Session,
+    requests: Requests,
+    leaders: Leaders,
+    /// Whether the servers answer `srvr`.
+    has_reports: bool,
+    is_ending: Arc<AtomicBool>,
+    clients: Vec<AbortHandle>,
+}
+
+/// Asks a server whether it leads, and records each epoch in which it does.
+async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
+    let (mut before, mut recorded) = (None::<i64>, None);
+    loop {
+        let report = Report::of(&context.addresses[&node]).await.ok();
+        let zxid = report.filter(|report| report.is_leader).map(|report| report.zxid);
+        _ = match zxid {
+            Some(zxid) => lock(&leaders).insert(node, zxid),
+            None => lock(&leaders).remove(&node),
+        };
+        // For a moment a new leader still reports the last epoch's zxid.
+        let is_committing =
+            |zxid: &i64| before.is_some_and(|before| before < *zxid && before >> 32 == zxid >> 32);
+        if let Some(epoch) = zxid.filter(is_committing).map(|zxid| (zxid >> 32) as u32)
+            && recorded.replace(epoch) != Some(epoch)
+        {
+            let leader = Op::Leader(Leader { leader: Some(node), epoch: Some(epoch) });
+            context.recorder.begin("monitor", Some(node), leader).ok(|_| {});
+        }
+        before = zxid;
+        sleep(POLL * context.slowdown).await;
+    }
+}
 
 impl Workload for ZooKeeper {
     type Op = Op;
 
-    fn settings(_: &mut Rng, _: usize) -> Vec<(&'static str, String)> {
-        Vec::new()
+    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
+        let choices: [(&str, &[&str]); 8] = [
+            // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
+            ("snapCount", &["150", "150", "400", "1500", "100000"]),
+            ("commitLogCount", &["5", "60", "500", "5000"]),
+            ("snapshotSizeFactor", &["-1", "0.05", "0.33", "20"]),
+            ("snapSizeLimitInKb", &["", "", "200"]),
+            ("preAllocSize", &["8", "64", "1024"]),
+            ("autopurge.purgeInterval", &["", "1"]),
+            ("extendedTypesEnabled", &["", "true", "true"]),
+            ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
+        ];
+        let drawn = choices.map(|(key, values)| (key, values[rng.usize(..values.len())].to_owned()));
+        drawn.into_iter().filter(|(_, value)| !value.is_empty()).collect()
     }
 
-    async fn start(_: Context<Op>, _: Rng, _: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
-        Err(Stop::Inconclusive("the workload has no clients for ZooKeeper".to_owned()))
+    async fn start(context: Context<Op>, mut rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
+        let nodes = context.nodes();
+        let mut session = Session::new(&context, "main", TIMEOUT);
+        session.user = Some("alice");
+        nemesis.until("a session", async || session.connect(nodes[0]).await).await?;
+        let mut releases = Vec::new();
+        for address in context.addresses.values() {
+            releases.extend(Report::of(address).await.map(|report| report.release.unwrap_or(OLDEST)));
+        }
+        let release = releases.iter().copied().min().unwrap_or(OLDEST);
+        for (since, what) in [
+            ((3, 5), "create2, containers and removing watches"),
+            ((3, 6), "persistent watches and multi-reads"),
+        ] {
+            if release < since {
+                context.statuses.leave_out(format!(
+                    "{what}, since the servers do not report {}.{} or later",
+                    since.0, since.1
+                ));
+            }
+        }
+        // Without this line, the checks would take every server for a follower until the first leader is recorded.
+        let unknown = context.recorder.begin("monitor", None, Op::Leader(Leader::default()));
+        unknown.end(Outcome::Unknown, None, |_| {});
+        let layout = Layout {
+            root: format!("/{}workload", context.prefix),
+            release,
+            has_ttl: release >= (3, 6) && context.settings.contains_key("extendedTypesEnabled"),
+            owns_top: !context.is_shared,
+            ballast: if context.is_shared { 2 } else { rng.choice([0, 8, 16]).unwrap_or(0) },
+        };
+
+        let mut requests = Requests::new(&layout, "main", rng.fork());
+        let create = async || {
+            let replies = session.call_on(nodes[0], requests.setup()).await?;
+            let error =
+                replies.into_iter().filter_map(|reply| reply.error).find(|error| error != "NodeExists");
+            error.map_or(Ok(()), |error| Err(format!("create: {error}")))
+        };
+        nemesis.until(&format!("the znodes under {}", layout.root), create).await?;
+        session.close().await;
+
+        let (leaders, is_ending) = (Leaders::default(), Arc::new(AtomicBool::new(false)));
+        let mut roles = Vec::new();
+        for &node in &nodes {
+            tokio::spawn(monitor(context.clone(), node, Arc::clone(&leaders)));
+            roles.extend([
+                (format!("reader{node}"), Role::Reader(node)),
+                (format!("writer{node}"), Role::Writer(node)),
+            ]);
+        }
+        for (name, role, count) in [
+            ("mover", Role::Mover, 2),
+            ("watcher", Role::Watcher, 2),
+            ("member", Role::Member, 2),
+            ("idler", Role::Idler, 3),
+            ("candidate", Role::Candidate, 3),
+        ] {
+            roles.extend((1..=count).map(|number| (format!("{name}{number}"), role)));
+        }
+        let spawn = |(name, role): (String, Role)| {
+            let client = Client::new(&context, &layout, &name, role, rng.fork(), Arc::clone(&is_ending));
+            context.statuses.spawn(&name, client.run())
+        };
+        let clients = roles.into_iter().map(spawn).collect();
+        Ok(Self {
+            context,
+            session,
+            requests,
+            leaders,
+            has_reports: !releases.is_empty(),
+            is_ending,
+            clients,
+        })
     }
 
     fn leaders(&self) -> BTreeMap<String, Node> {
-        BTreeMap::new()
+        let latest = lock(&self.leaders).iter().max_by_key(|(_, zxid)| **zxid).map(|(node, _)| *node);
+        latest.map(|node| ("the ensemble".to_owned(), node)).into_iter().collect()
     }
 
     async fn health(&self) -> Result<(), String> {
-        Ok(())
+        let mut reports = Vec::new();
+        for (node, address) in self.context.addresses.iter().filter(|_| self.has_reports) {
+            reports.push(Report::of(address).await.map_err(|why| format!("n{node} {why}"))?);
+        }
+        // Someone else's ensemble may have more servers.
+        let leaders = reports.iter().filter(|report| report.is_leader).count();
+        match leaders == 1 || self.context.is_shared || !self.has_reports {
+            true => Ok(()),
+            false => Err(format!("{leaders} servers lead")),
+        }
     }
 
-    async fn finish(self, _: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        Ok(())
+    async fn finish(mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        self.is_ending.store(true, Relaxed);
+        let end = Instant::now() + CLOSING;
+        while Instant::now() < end && !self.clients.iter().all(AbortHandle::is_finished) {
+            nemesis.sleep(POLL).await?;
+        }
+        self.clients.iter().for_each(AbortHandle::abort);
+        nemesis.recovered();
+        self.end(nemesis).await
     }
 }

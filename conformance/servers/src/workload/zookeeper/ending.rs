@@ -1,0 +1,170 @@
+//! The end of a round: the ephemeral znodes must go, every server leads in turn, and the whole tree is read from each.
+
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_history::zookeeper::Op;
+use highwater_conformance_suite::targets::Capability;
+use tokio::time::Instant;
+
+use super::requests::{on, sync, with_stat};
+use super::session::Reply;
+use super::{Nemesis, Stop, Workload, ZooKeeper};
+
+/// How many reads are in flight at once.
+const BATCH: usize = 64;
+
+/// Far more znodes than the workload makes.
+const ZNODES_MAX: usize = 50_000;
+
+/// Long enough for the checks to tell that a session with the longest timeout does not expire.
+const EXPIRY: Duration = Duration::from_secs(35);
+
+/// A znode, and the session that owns it.
+type Znode = (String, i64);
+
+fn owner(reply: &Reply) -> Option<i64> {
+    reply.op.call()?.stat.as_ref()?.ephemeral_owner
+}
+
+impl ZooKeeper {
+    /// Reads all znodes from one server. Returns them, parents first.
+    async fn read_tree(&mut self, node: Node) -> Result<Vec<Znode>, String> {
+        // A write is a barrier even on the leader, where a sync is not.
+        self.session.call_on(node, vec![self.requests.blind_write(), sync()]).await?;
+        let root = self.requests.layout.root.clone();
+        let (mut open, mut found) = (vec![format!("{root}-top"), root], Vec::new());
+        while !open.is_empty() {
+            let batch = open.split_off(open.len().saturating_sub(BATCH));
+            let mut ops = Vec::new();
+            for path in batch {
+                ops.extend(
+                    (path.contains("/acls/") || path.contains("/guarded/")).then(|| Op::GetAcl(on(&path))),
+                );
+                ops.push(Op::GetData(on(path)));
+            }
+            let mut parents = Vec::new();
+            for reply in self.session.call_on(node, ops).await? {
+                let (Op::GetData(call), Some(owner)) = (&reply.op, owner(&reply)) else { continue };
+                let has_children = call.stat.as_ref().is_some_and(|stat| stat.num_children != Some(0));
+                parents.extend(has_children.then(|| Op::GetChildren(with_stat(on(&call.path)))));
+                found.push((call.path.clone(), owner));
+            }
+            for call in self.session.call_on(node, parents).await?.iter().filter_map(|reply| reply.op.call())
+            {
+                let paths = call.children.iter().flatten().map(|name| format!("{}/{name}", call.path));
+                open.extend(paths.filter(|path| path.matches('/').count() < 10));
+            }
+            if found.len() + open.len() > ZNODES_MAX {
+                return Err(format!("n{node} lists more than {ZNODES_MAX} znodes"));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn read_trees(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        nodes: &[Node],
+    ) -> Result<Vec<Znode>, Stop> {
+        let mut all = Vec::new();
+        for &node in nodes {
+            let read = nemesis.until(&format!("the tree of n{node}"), async || self.read_tree(node).await);
+            all.extend(read.await?);
+        }
+        all.sort_unstable();
+        all.dedup();
+        Ok(all)
+    }
+
+    /// Keeps writing until no server has an ephemeral znode of another session. Returns one that stays.
+    async fn await_expiry(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        znodes: Vec<Znode>,
+    ) -> Result<Option<String>, Stop> {
+        let own = self.session.id();
+        let is_left = |(path, owner): &Znode| *owner != 0 && Some(*owner) != own && !path.contains("/boxes/");
+        let all: Vec<String> =
+            znodes.into_iter().filter(is_left).map(|(path, _)| path).take(4 * BATCH).collect();
+        let (end, mut stays) = (Instant::now() + EXPIRY, None);
+        for node in nemesis.all() {
+            let mut left = all.clone();
+            while !left.is_empty() {
+                let reads = left.iter().map(|path| Op::Exists(on(path)));
+                let ops = [self.requests.blind_write()].into_iter().chain(reads).collect();
+                if let Ok(replies) = self.session.call_on(node, ops).await {
+                    let kept = replies.iter().skip(1).filter(|reply| !reply.is_missing());
+                    left = kept.filter_map(|reply| Some(reply.op.call()?.path.clone())).collect();
+                }
+                if Instant::now() >= end {
+                    break;
+                }
+                nemesis.sleep(Duration::from_millis(if left.is_empty() { 0 } else { 100 })).await?;
+            }
+            stays = stays.or(left.pop());
+        }
+        Ok(stays)
+    }
+
+    /// Restarts the other servers, so that this one is the most recent of a quorum. Among an even number of servers, another may be
+    /// as recent and win by its id.
+    async fn make_leader(&mut self, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
+        let (mut others, leader) = (nemesis.others(node), self.leaders().into_values().next());
+        others.sort_by_key(|other| (Some(*other) != leader, *other));
+        let behind = others.split_off(others.len().div_ceil(2));
+        behind.iter().try_for_each(|other| nemesis.stop(*other))?;
+        let write = async || self.session.call_on(node, vec![self.requests.blind_write()]).await;
+        nemesis.until("a write to a bare quorum", write).await?;
+        others.iter().try_for_each(|other| nemesis.stop(*other))?;
+        // If these are one short of a quorum, the one with the lowest id joins them.
+        let fills = others.iter().min().filter(|_| nemesis.all().len() % 2 == 0);
+        nemesis.start(&behind.iter().chain(fills).copied().collect::<Vec<_>>())?;
+        let write = async || self.session.call_on(node, vec![self.requests.blind_write()]).await;
+        nemesis.until("a write after a change of leader", write).await?;
+        nemesis.start(&others)
+    }
+
+    pub(super) async fn end(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let all = nemesis.all();
+        // Restarts would repair what is wrong only in a server's memory.
+        let znodes = self.read_trees(nemesis, &all).await?;
+        let stays = self.await_expiry(nemesis, znodes).await?;
+
+        // Each leader must keep this session and its znode, and each server must delete the znode with the session.
+        let create = async || self.session.call_on(all[0], vec![self.requests.member()]).await;
+        nemesis.until("an ephemeral znode", create).await?;
+        if nemesis.can(Capability::Processes) && stays.is_none() {
+            let first = self.leaders().into_values().next().unwrap_or(all[0]);
+            for node in nemesis.others(first) {
+                self.make_leader(nemesis, node).await?;
+                self.read_trees(nemesis, &[node]).await?;
+                nemesis.until("the restarted servers", async || self.health().await).await?;
+            }
+            // Each server reads its own files at least once.
+            if all.len() <= 2 {
+                all.iter().try_for_each(|node| nemesis.stop(*node))?;
+                nemesis.start(&all)?;
+                self.read_trees(nemesis, &all[..1]).await?;
+            }
+        }
+        self.session.close().await;
+        let znodes = self.read_trees(nemesis, &all).await?;
+        if self.context.is_shared {
+            for batch in znodes.rchunks(BATCH) {
+                let deletes = || batch.iter().rev().map(|(path, _)| Op::Delete(on(path))).collect();
+                nemesis
+                    .until("the znodes to be deleted", async || self.session.call_on(all[0], deletes()).await)
+                    .await?;
+            }
+        }
+        self.session.close().await;
+        stays.map_or(Ok(()), |path| {
+            let why = "the servers were too slow to tell whether its session should have expired";
+            Err(Stop::Inconclusive(format!(
+                "the ephemeral {path} stayed for {} s, but {why}",
+                EXPIRY.as_secs()
+            )))
+        })
+    }
+}
