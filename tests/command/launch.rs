@@ -131,6 +131,54 @@ fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
 }
 
+/// Plays two cases on a lone broker with these lines added to its `setup`, and returns the output and the most
+/// clusters that existed at once.
+fn two_cases(head: &str, setup: &str, data: &str) -> (String, usize) {
+    let counted = format!("setup = '''\nls $TMPDIR | grep -c hw-nodes >> counts\n{setup}\n");
+    let text = REFERENCE.replace("setup = '''\n", &counted).replace("log.dirs={{data}}", data);
+    let (home, target) = write(format!("nodes = 1\n{head}\n{text}"));
+    let mut suite = command(&["conformance", "--target", &target, "--threads", "2", "RQ-07", "RQ-14"]);
+    let output = text_of(suite.env("TMPDIR", scratch("tmp")));
+    contains(&output, &["2 pass: holds"]);
+    let counts = fs::read_to_string(home.join("counts")).expect("the counts");
+    (output, counts.lines().map(|count| count.parse().expect("a number")).max().expect("a cluster"))
+}
+
+fn text_of(command: &mut std::process::Command) -> String {
+    text(&command.output().expect("it runs"))
+}
+
+#[test]
+fn clusters_run_at_once_unless_they_would_share_something() {
+    let own = "log.dirs={{data}}";
+    let (output, most) = two_cases("", "", own);
+    assert!(most == 2 && !output.contains("at a time"), "{most}: {output}");
+    assert_eq!(two_cases("at_once = 1", "", own).1, 1);
+
+    let (output, most) = two_cases("", "rm -rf fixed", "log.dirs={{here}}/fixed");
+    contains(&output, &["one cluster at a time: n1 writes to", "/fixed/", "set at_once"]);
+    assert_eq!(most, 1);
+
+    // A name that only one cluster can have, as of a container.
+    let named = "if [ -e name ]; then echo the name is taken; exit 1; fi; ln -sfn {{dir}} name";
+    contains(
+        &two_cases("", named, own).0,
+        &["one cluster at a time: beside another cluster, n1 failed in `setup`"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_error_code_is_named_in_place_of_a_missing_offset() {
+    let (home, target) = write(REFERENCE);
+    let scenario = home.join("no-replica.scenario");
+    // After a fault the suite no longer tests whether a node reports its offsets.
+    let steps = "pause n2; resume n2\ncreate t on n1\nexpect t high-watermark 0 at n2";
+    fs::write(&scenario, format!("title: t\ncluster: n1 n2\nwithin: 5s\n{steps}\n")).expect("a scenario");
+    let output = text_of(&mut command(&["replay", utf8(&scenario), "--target", &target]));
+    contains(&output, &["n2, which responds to Fetch with NOT_LEADER_OR_FOLLOWER"]);
+}
+
 /// A `highwater launch` process and its responses.
 struct Launcher(Child, BufReader<ChildStdout>);
 
@@ -223,4 +271,12 @@ fn slow_adapter_that_only_injects_faults_passes_a_case_of_failover() {
         &["\"do\":\"brokers\"", "\"do\":\"kill\"", " 0 do not"],
     );
     contains(&ends(0, &["conformance", "--target", &format!("exec:{adapter}"), "IC-01"]), &["1 pass"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_lone_broker_gets_a_search_and_the_cases_that_need_no_other_node() {
+    let (_, target) = write(format!("nodes = 1\n{REFERENCE}"));
+    let output = ends(0, &["conformance", "--target", &target, "RQ-04", "search-clusters"]);
+    contains(&output, &["played on one node", "8 schedules", "2 pass: holds"]);
 }

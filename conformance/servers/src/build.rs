@@ -8,16 +8,16 @@ use highwater_conformance_suite::scenario::{Member, ScenarioKind};
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
-use highwater_wire::Str;
+use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::describe_quorum::response::Node;
-use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
+use crate::features::Features;
 use crate::launch::file::Feature;
 use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::system::{Cluster, ReusableNodes, runtime};
-use crate::wire::{Wire, connection_config, describe_quorum};
+use crate::wire::{Listener, Wire, connection_config, describe_quorum};
 use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 
@@ -56,12 +56,22 @@ impl Started {
     }
 
     /// Starts the cluster for the first scenario now, so that a product that does not start gives one error
-    /// instead of one per scenario.
+    /// instead of one per scenario. From then on, the capabilities follow the features that its brokers report.
     ///
     /// # Errors
     /// The cause, the node's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
-        drop(self.afresh(&self.starter.launch.usual_ids(), &BTreeMap::new())?);
+        let launch = &self.starter.launch;
+        let mut cluster = self.afresh(&launch.usual_ids(), &BTreeMap::new())?;
+        let reported = cluster.now(async |wire| {
+            Features::of(&wire.connect(Member(1), Listener::Broker).await.ok()?).await.ok()
+        });
+        // Brokers before 0.10 have no ApiVersions. For those the launch file decides.
+        launch.features.get_or_init(|| reported.unwrap_or_default());
+        drop(cluster);
+        if let Some((nodes, _)) = &*self.kept.borrow() {
+            launch.footprint.get_or_init(|| nodes.footprint());
+        }
         Ok(self)
     }
 
@@ -80,7 +90,7 @@ impl Started {
     /// unusable.
     fn again(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Option<Cluster> {
         let (mut nodes, left) = self.kept.borrow_mut().take()?;
-        if !nodes.are(ids, config) || (nodes.is_used && !self.reuses) {
+        if !nodes.are(ids, config) || !self.starter.would_start(&nodes) || (nodes.is_used && !self.reuses) {
             return None;
         }
         // A failure here is not the next scenario's fault, so it gets new nodes.
@@ -118,6 +128,11 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
+fn brokers_alone(setup: &Setup) -> Vec<i32> {
+    let is_alone = |node: &&Member| !setup.controllers.is_empty() && !setup.controllers.contains(node);
+    setup.cluster.iter().filter(is_alone).map(|node| node.0.into()).collect()
+}
+
 fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
@@ -138,6 +153,14 @@ impl Builder for Started {
         workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
     }
 
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
+    }
+
     fn capabilities(&self) -> BTreeSet<Capability> {
         let mut all = self.starter.capabilities();
         all.extend([Capability::Cluster, Capability::Probes]);
@@ -145,12 +168,22 @@ impl Builder for Started {
         all
     }
 
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.starter.at_once(asked, || drop(self.kept.take()))
+    }
+
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() {
+            return Err(Fault::Unsupported(
+                "nodes that are only brokers, while the voters change".to_owned(),
+            ));
+        }
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
-        // Two clusters at once would need the same addresses.
+        // Two clusters at once may not be possible.
         self.kept.borrow_mut().take();
         let plan = Plan { is_dynamic: true, ..self.starter.plan(&ids, &config) };
         let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, ReusableNodes::default()))?;
@@ -163,6 +196,11 @@ impl Builder for Started {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        self.starter.brokers_alone = brokers_alone(setup);
+        if !self.starter.brokers_alone.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone)
+        {
+            return Err(Fault::Unsupported("nodes that are only brokers".to_owned()));
+        }
         let cluster = match self.again(&ids, &config) {
             Some(cluster) => cluster,
             None => self.afresh(&ids, &config)?,
@@ -219,14 +257,7 @@ async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> 
             listeners.find(|listener| listener.host == broker.host).map(|listener| listener.port);
         (broker.node_id, Place { host: broker.host.to_string(), broker: port, controller, election: None })
     });
-    let request = ApiVersionsRequest {
-        client_software_name: Str::from_static("highwater"),
-        client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-    };
-    let features = connection.ask(&request).await?.finalized_features;
-    let has_eligible_leaders = features
-        .iter()
-        .any(|feature| feature.name == "eligible.leader.replicas.version" && feature.max_version_level > 0);
+    let has_eligible_leaders = Features::of(&connection).await?.eligible_leaders == Some(true);
     Ok((brokers.collect(), has_eligible_leaders))
 }
 

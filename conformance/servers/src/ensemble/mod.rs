@@ -74,6 +74,7 @@ impl StartedEnsemble {
     /// The cause, the server's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
         let nodes = self.servers(&runtime()?, &self.starter.launch.usual_ids(), &BTreeMap::new())?;
+        self.starter.launch.footprint.get_or_init(|| nodes.footprint());
         *self.kept.borrow_mut() = Some(nodes);
         Ok(self)
     }
@@ -117,6 +118,7 @@ impl StartedEnsemble {
     ) -> Result<Nodes, Fault> {
         let reuses = self.starter.launch.file.reuse;
         let former = self.kept.borrow_mut().take();
+        let former = former.filter(|nodes| self.starter.would_start(nodes));
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // A failure here is not the next scenario's fault, so it gets new servers.
             if nodes.repair().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
@@ -142,17 +144,29 @@ impl Builder for StartedEnsemble {
         workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
     }
 
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        self.starter.capabilities_on_request()
+    }
+
+    fn request(&mut self, needs: &BTreeSet<Capability>) {
+        self.starter.request(needs);
+    }
+
     fn capabilities(&self) -> BTreeSet<Capability> {
         &of_services() | &self.starter.capabilities()
+    }
+
+    fn at_once(&mut self, asked: Option<usize>) -> Result<usize, String> {
+        self.starter.at_once(asked, || drop(self.kept.take()))
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();
         ids.sort_unstable();
-        let runtime = runtime()?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
+        let runtime = runtime()?;
         let mut nodes = self.servers(&runtime, &ids, &config)?;
         nodes.is_used = true;
         let addresses = addresses(&nodes);

@@ -24,6 +24,7 @@ pub(crate) struct File {
     pub(crate) capabilities: Vec<Feature>,
     pub(crate) cuts: Option<Vec<Method>>,
     pub(crate) reuse: bool,
+    pub(crate) at_once: Option<usize>,
     pub(crate) topic_prefix: String,
     pub(crate) java_class_archive: Option<String>,
     pub(crate) vars: BTreeMap<String, TextOr<Variable>>,
@@ -90,6 +91,8 @@ pub(crate) struct Variable {
 pub(crate) struct List {
     pub(crate) each: String,
     pub(crate) own: Option<String>,
+    #[serde(default)]
+    pub(crate) only_controllers: bool,
     pub(crate) separator: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
 mod cuts;
+mod footprint;
 mod instance;
 mod layout;
 
@@ -15,6 +16,8 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
+use highwater_proxy::Messages;
+use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
@@ -23,6 +26,7 @@ use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout, ProcessRef, identity};
 use crate::{Launch, Place};
 use cuts::Cuts;
+pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
 
@@ -43,6 +47,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) java_class_option: String,
     /// Whether the voters can change.
     pub(crate) is_dynamic: bool,
+    /// The nodes that are not controllers.
+    pub(crate) brokers_alone: Vec<i32>,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -54,8 +60,8 @@ pub(crate) struct Nodes {
     paused: BTreeSet<i32>,
     /// The deadline for the most recently started nodes to become ready.
     pub(crate) deadline: Instant,
-    /// When the last check for connections that bypass the proxies ran.
-    audited: Instant,
+    /// When the last check for connections that bypass the proxies ran, unless cuts are trusted.
+    audited: Option<Instant>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
@@ -77,6 +83,9 @@ impl Nodes {
     pub(crate) fn prepare(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
+        if !launch.uses("id") || launch.uses("index") {
+            nodes.messages().inspect(Messages::ignore_ids);
+        }
         for service in launch.services() {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
@@ -92,11 +101,14 @@ impl Nodes {
         let scratch = Scratch::new("hw-nodes-")?;
         let mut ports = Reservations::default();
         let mut layout = Layout::default();
-        layout.sites = layout::sites(launch, plan, scratch.path(), &mut ports)?;
+        let has_namespaces = plan.method == Some(Method::Namespaces);
+        let network = has_namespaces.then(|| Network::beside_others(plan.ids)).transpose()?;
+        layout.sites = layout::sites(launch, plan, network.as_ref(), scratch.path(), &mut ports)?;
         layout.cluster_id = identity();
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
+        layout.brokers_alone = plan.brokers_alone.clone();
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -107,10 +119,10 @@ impl Nodes {
             },
             paused: BTreeSet::new(),
             deadline: Instant::now(),
-            audited: Instant::now(),
+            audited: Some(Instant::now()),
             is_used: false,
             processes: BTreeMap::new(),
-            cuts: plan.method.map(|method| Cuts::new(method, &layout)).transpose()?,
+            cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
             layout,
             _directories: (scratch, cache.clone()),
             _ports: ports,
@@ -163,6 +175,7 @@ impl Nodes {
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
             let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
+            let controller = controller.filter(|_| !self.brokers_alone().contains(&id));
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });
         places.collect()
@@ -195,6 +208,11 @@ impl Nodes {
         self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
     }
 
+    /// The nodes that are not controllers.
+    pub(crate) fn brokers_alone(&self) -> &[i32] {
+        &self.layout.brokers_alone
+    }
+
     /// The prefix of the suite's topic names.
     pub(crate) fn topic_prefix(&self) -> &str {
         &self.launch.file.topic_prefix
@@ -215,6 +233,22 @@ impl Nodes {
         self.cuts.is_some()
     }
 
+    /// The messages that pass the proxies, if links are cut by proxies.
+    pub(crate) fn messages(&self) -> Option<Messages> {
+        self.cuts.as_ref().filter(|cuts| cuts.network.is_none()).map(|cuts| cuts.messages.clone())
+    }
+
+    /// Like [`Self::places`], but with the proxies in front of the client ports, if there are any. Rules on
+    /// [`Self::messages`] reach the clients that connect there.
+    pub(crate) fn proxied_places(&self) -> BTreeMap<i32, Place> {
+        let mut places = self.places();
+        for (id, proxy) in self.cuts.iter().flat_map(|cuts| &cuts.client_proxies) {
+            let (host, broker) = (proxy.ip().to_string(), proxy.port());
+            places.insert(*id, Place { host, broker, controller: None, election: None });
+        }
+        places
+    }
+
     /// # Errors
     /// If a node or service exited unexpectedly, or a cut leaks.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
@@ -222,7 +256,7 @@ impl Nodes {
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
-            return if self.audited.elapsed() < AUDIT { Ok(()) } else { self.audit() };
+            return self.audit_if_due(AUDIT);
         };
         self.processes.remove(&who);
         let instance = self.instance(who);
@@ -308,6 +342,7 @@ impl Nodes {
         let instance = self.instance(ProcessRef::Node(id));
         instance.run("wipe", self.launch.node.wipe.as_ref())?;
         instance.prepare()?;
+        self.messages().inspect(|messages| messages.wiped(id));
         self.start(id)
     }
 
@@ -323,12 +358,21 @@ impl Nodes {
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
-        self.audit()
+        self.audit_if_due(Duration::ZERO)
+    }
+
+    /// Ends the checks for connections that bypass the proxies, which take long if there are many sockets.
+    pub(crate) fn trust_cuts(&mut self) {
+        self.audited = None;
+    }
+
+    fn audit_if_due(&mut self, interval: Duration) -> Result<(), Fault> {
+        if self.audited.is_some_and(|last| last.elapsed() >= interval) { self.audit() } else { Ok(()) }
     }
 
     /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
-    fn audit(&mut self) -> Result<(), Fault> {
-        self.audited = Instant::now();
+    pub(crate) fn audit(&mut self) -> Result<(), Fault> {
+        self.audited = self.audited.map(|_| Instant::now());
         let cut = self.cuts.iter().filter(|cuts| cuts.network.is_none()).flat_map(Cuts::all);
         let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
         both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to))
@@ -359,6 +403,7 @@ impl Nodes {
 
     /// Undoes all faults, so that all nodes are running and connected.
     pub(crate) fn repair(&mut self) -> Result<(), Fault> {
+        self.messages().inspect(Messages::discard_all);
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;
         }

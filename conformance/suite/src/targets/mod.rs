@@ -137,6 +137,15 @@ pub trait Builder {
     /// What its systems can do.
     fn capabilities(&self) -> BTreeSet<Capability>;
 
+    /// Those of its capabilities that cost a system of its own, such as new processes behind proxies. A system has them
+    /// only on [`request`](Self::request), and the random search does without them.
+    fn capabilities_on_request(&self) -> BTreeSet<Capability> {
+        BTreeSet::new()
+    }
+
+    /// Tells it what the scenario needs for which the next system is built.
+    fn request(&mut self, _needs: &BTreeSet<Capability>) {}
+
     /// Builds a fresh system.
     ///
     /// # Errors
@@ -167,6 +176,15 @@ pub trait Builder {
     /// detects it.
     fn design(&self) -> design::Design {
         design::Design::default()
+    }
+
+    /// How many of its systems can run at once on this machine, each with its own builder. `asked` is the user's
+    /// wish. Called at most once, and only for a [`Target::of_processes`](crate::suite::Target::of_processes).
+    ///
+    /// # Errors
+    /// Why its systems would disturb each other. They then run one at a time.
+    fn at_once(&mut self, _asked: Option<usize>) -> Result<usize, String> {
+        Ok(1)
     }
 
     /// Returns a reason if further cases would only repeat the last failure. A run then skips them.
