@@ -69,8 +69,8 @@ impl ZooKeeper {
     ) -> Result<Vec<Znode>, Stop> {
         let mut all = Vec::new();
         for &node in nodes {
-            let read = nemesis.until(&format!("the tree of n{node}"), async || self.read_tree(node).await);
-            all.extend(read.await?);
+            let what = format!("the tree of n{node}");
+            all.extend(nemesis.until(&what, async || self.read_tree(node).await).await?);
         }
         all.sort_unstable();
         all.dedup();
