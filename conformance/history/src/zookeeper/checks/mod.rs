@@ -75,6 +75,10 @@ pub(super) fn find(operations: &[Operation<Op>]) -> (Vec<(Check, Anomaly)>, Vec<
     let mut found = Vec::new();
     for (check, function) in CHECKS {
         let Err(mut anomaly) = function(&facts) else { continue };
+        // A read gives a write its zxid only if an earlier write shows that the data is new.
+        let witnesses = anomaly.operations.iter().filter_map(|at| index.entries[*at].witness);
+        let reads = witnesses.flat_map(|at| index.parts_of(at));
+        anomaly.context.extend(reads.filter_map(|read| Some(index.writers_of(read)?.1)));
         // A line's session and connection are known from its `connect`.
         let lines = anomaly.operations.iter().chain(&anomaly.context);
         let connects: Vec<usize> = lines.filter_map(|at| index.entries[*at].connect).collect();
