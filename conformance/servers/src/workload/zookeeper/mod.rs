@@ -90,7 +90,8 @@ impl Workload for ZooKeeper {
             ("commitLogCount", &["5", "60", "500", "5000"]),
             ("snapshotSizeFactor", &["-1", "0.05", "0.33", "20"]),
             ("snapSizeLimitInKb", &["", "", "200"]),
-            ("preAllocSize", &["8", "64", "1024"]),
+            // ZooKeeper 3.9.5 has failed to read its own log with 8 KiB. These exceed any burst of the workload.
+            ("preAllocSize", &["1024", "2048"]),
             ("autopurge.purgeInterval", &["", "1"]),
             ("extendedTypesEnabled", &["", "true", "true"]),
             ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
