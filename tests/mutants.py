@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The share of mechanical mutants that the default conformance run kills. See --help and specs/mutants.md."""
+"""The share of mutants that the default conformance run kills. See --help and specs/mutants.md."""
 
 from mutation.command import main
 

@@ -5,19 +5,22 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 from . import ROOT, Failure, note
 from .listing import Mutant, listed
-from .subjects import REFERENCE, TIKV, Subject
+from .subjects import REFERENCE, SERVERS, TIKV, Subject
 from .switch import switched, with_runtime
 
 ADAPTER = ROOT / "conformance/adapters/tikv-raft"
 # The models are not run, and the mutated core is several times its usual size.
 OPT_LEVELS = {"highwater-protocols": 0, "highwater-search": 0} | dict.fromkeys(REFERENCE.packages, 1)
+
+# The lines of each mutant, by file and number.
+Lines = dict[str, dict[int, range]]
 
 
 def digest(paths: Iterable[Path]) -> str:
@@ -55,6 +58,22 @@ def places(span: dict[str, Any]) -> list[tuple[str, int]]:
     return [(span["file_name"], span["line_start"]), *outer]
 
 
+def all_spans(message: dict[str, Any]) -> list[dict[str, Any]]:
+    return [*message["spans"], *(span for child in message["children"] for span in all_spans(child))]
+
+
+def write_switched(source: Path, copy: Path, folders: Collection[str], mutants: list[Mutant], variable: str, numbers: int) -> Lines:
+    """Writes the crates' source folders with these mutants, whose numbers are below `numbers`."""
+    lines = {}
+    for path in (path for folder in folders for path in (source / folder).rglob("*.rs")):
+        name = str(path.relative_to(source))
+        text, lines[name] = switched(path.read_text(), [one for one in mutants if one.file == name])
+        if name.removesuffix("/lib.rs") in folders:
+            text = with_runtime(text, variable, numbers)
+        write(copy / name, text.encode())
+    return lines
+
+
 class Work:
     """The work folder."""
 
@@ -62,6 +81,7 @@ class Work:
         self.folder = folder
         self.command = command or folder / "target/release/highwater"
         self.adapter = folder / "target/release/highwater-adapter-tikv-raft"
+        self.servers = folder / "servers"
 
     def mutants(self, subject: Subject) -> list[Mutant]:
         """Those that the last build holds."""
@@ -71,6 +91,8 @@ class Work:
         return self.folder / f"{subject.name}.json"
 
     def binaries(self, subject: Subject) -> list[Path]:
+        if subject in SERVERS:
+            return [self.command, self.servers]
         return [self.command, self.adapter] if subject == TIKV else [self.command]
 
     def build_reference(self, suite_opt_level: int) -> None:
@@ -103,9 +125,9 @@ package.protobuf.opt-level = 0
         self.mutate(TIKV, original, copy, adapter)
         self.build(adapter)
 
-    def cargo(self, directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    def cargo(self, directory: Path, *words: str, profile: str = "release") -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"CARGO_TARGET_DIR": str(self.folder / "target"), "CARGO_INCREMENTAL": "0"}
-        command = ["cargo", *words, "--quiet", "--release"]
+        command = [os.environ.get("CARGO", "cargo"), *words, "--quiet", f"--profile={profile}"]
         return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
 
     def build(self, directory: Path, *words: str) -> None:
@@ -126,32 +148,29 @@ package.protobuf.opt-level = 0
         self.binaries(subject)[-1].unlink(missing_ok=True)
         mutants = proposed = listed(subject, source)
         while True:
-            lines = {}
-            for path in files:
-                name = str(path.relative_to(source))
-                text, lines[name] = switched(path.read_text(), [one for one in mutants if one.file == name])
-                if name.removesuffix("/lib.rs") in folders:
-                    text = with_runtime(text, subject.variable, proposed[-1].number + 1)
-                write(copy / name, text.encode())
-            rejected = self.rejected(subject, workspace, copy, lines)
+            lines = write_switched(source, copy, folders, mutants, subject.variable, proposed[-1].number + 1)
+            rejected = self.rejected(workspace, copy, lines, ["check", *subject.selection()])
             mutants = [one for one in mutants if one.number in lines[one.file] and one.number not in rejected]
             note(f"{subject.name}: {len(mutants)} of {len(proposed)} mutants are left after type checking")
             if not rejected:
                 break
         index.write_text(json.dumps({"version": version, "mutants": [asdict(one) for one in mutants]}))
 
-    def rejected(self, subject: Subject, workspace: Path, copy: Path, lines: dict[str, dict[int, range]]) -> set[int]:
-        """The mutants in which the compiler finds an error."""
-        result = self.cargo(workspace, "check", *subject.selection(), "--keep-going", "--message-format=json")
+    def rejected(self, workspace: Path, copy: Path, lines: Lines, words: list[str], profile: str = "release") -> dict[int, str]:
+        """Runs cargo. Returns the mutants in which the compiler finds an error, each with that error."""
+
+        def within(spans: list[dict[str, Any]]) -> list[int]:
+            pointed = [(file.removeprefix(f"{copy}/"), line) for span in spans for file, line in places(span)]
+            return [number for file, line in pointed for number, arm in lines.get(file, {}).items() if line in arm]
+
+        result = self.cargo(workspace, *words, "--keep-going", "--message-format=json", profile=profile)
         messages = (json.loads(line).get("message") for line in result.stdout.splitlines())
         errors = [message for message in messages if message and message["level"] == "error"]
-        spans = [span for error in errors for span in error["spans"] if span["is_primary"]]
         found = {
-            number
-            for span in spans
-            for file, line in places(span)
-            for number, arm in lines.get(file.removeprefix(f"{copy}/"), {}).items()
-            if line in arm
+            number: error["rendered"]
+            for error in errors
+            # A future that cannot be sent is reported where it is spawned. Only a note points into the mutant.
+            for number in within([span for span in error["spans"] if span["is_primary"]]) or within(all_spans(error))
         }
         if result.returncode and not found:
             raise Failure("errors outside any mutant:\n" + "".join(one["rendered"] for one in errors) + result.stderr)

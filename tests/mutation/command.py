@@ -1,23 +1,32 @@
-"""The share of mechanical mutants that the default conformance run kills; specs/mutants.md has the method.
+"""The share of mutants that the default conformance run kills; specs/mutants.md has the method.
 
 Exit code 1: the share is too low or a survivor has no label; 2: no score could be given.
 """
 
 import argparse
 import os
+import shlex
 import signal
 import subprocess
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from . import ROOT, Failure, note
 from .build import Work
-from .judge import KILLED, Judge, Result
+from .judge import KILLED, Judge, Result, Results
 from .listing import HALVES, Mutant, half, shuffled
+from .planted import bugs_of
 from .process import STOP
-from .report import read_labels, report
-from .subjects import REFERENCE, SUBJECTS, TIKV
+from .report import line_of, read_labels, report, report_planted
+from .sampled import build_servers, key
+from .server_judge import LaunchJudge, Run
+from .subjects import REFERENCE, SERVERS, SUBJECTS, TIKV, Subject
+
+SERVER_OPTIONS = ("planted", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
+# Twice the time that the default run may take.
+LIMIT_SECONDS = 600
 
 
 def positive(text: str) -> int:
@@ -26,8 +35,8 @@ def positive(text: str) -> int:
     return int(text)
 
 
-def numbers(text: str) -> set[int]:
-    return {positive(number) for number in text.split(",") if number}
+def words(text: str) -> list[str]:
+    return [word for word in text.split(",") if word]
 
 
 def parse() -> argparse.Namespace:
@@ -41,48 +50,75 @@ def parse() -> argparse.Namespace:
     add("--seed", type=positive, default=1, metavar="N", help="of the conformance run (default: 1)")
     add("--seconds", type=positive, metavar="N", help="stop judging after N seconds, and report")
     add("--files", default="", metavar="PART,…", help="only paths that contain one of these")
-    add("--only", type=numbers, metavar="NUMBER,…", help="only these mutants")
+    add("--only", type=words, metavar="NUMBER,…", help="only these mutants; planted bugs also by name")
     add("--every", type=positive, default=1, metavar="N", help="only each Nth mutant")
     add("--seeds", type=positive, metavar="N", help="also simulate N seeds on each survivor, outside the score")
     add("--jobs", type=positive, default=os.cpu_count(), metavar="N", help="mutants at a time (default: all cores)")
     add("--work", type=Path, default=ROOT / "target/mutants", metavar="DIR", help="for builds and results")
-    add("--command", type=Path, metavar="FILE", help="for tikv: use this highwater instead of building one")
+    add("--command", type=Path, metavar="FILE", help="the unmutated highwater that runs the suite; a server needs it, and for tikv it saves a build")
     add("--opt-level", type=int, choices=range(4), default=1, help="of the suite (default: 1)")
     add("--keep", action="store_true", help="use the last build, even if the sources have changed")
+    server = parser.add_argument_group("for broker and coordination").add_argument
+    server("--planted", action="store_true", help="the planted bugs instead of the mechanical mutants")
+    server("--parts", type=words, metavar="CASE,…", help="only these cases or parts of the suite, such as workload")
+    server("--launch", type=Path, metavar="FILE", help="instead of the subject's file in conformance/launch")
+    server("--suite-options", type=shlex.split, metavar="TEXT", help="more options for highwater conformance: --suite-options='--strict'")
+    server("--limit", type=positive, metavar="SECONDS", help=f"a longer run is inconclusive (default: {LIMIT_SECONDS})")
+    server("--profile", metavar="NAME", help="cargo's profile, such as dev (default: that of the last build, or release)")
+    server("--reveal", action="store_true", help="name the held-out planted bugs, which are then no longer unseen")
     mode = parser.add_mutually_exclusive_group().add_argument
     mode("--build-only", action="store_true", help="judge nothing")
     mode("--report", action="store_true", help="print the stored results of the last build with today's labels")
+    mode("--show", action="store_true", help="play the one mutant of --only on a server, with the suite's output and exit code")
+    mode("--check", action="store_true", help="only check that the text of every planted bug is still in its file")
     arguments = parser.parse_args()
+    if not SUBJECTS[arguments.subject].launch:
+        for option in filter(vars(arguments).get, SERVER_OPTIONS):
+            parser.error(f"--{option.replace('_', '-')}: add --subject broker or --subject coordination")
+    elif not arguments.command and not arguments.build_only and not arguments.check:
+        parser.error("--command FILE is missing: name the highwater that runs the suite, such as target/release/highwater")
+    if arguments.show and len(arguments.only or []) != 1:
+        parser.error("--show: name one mutant with --only")
     if arguments.seeds and arguments.subject != REFERENCE.name:
         parser.error("--seeds: only the reference can be simulated")
-    if arguments.command and arguments.subject != TIKV.name:
-        parser.error("--command: the reference's mutants are built into highwater; add --subject tikv")
+    if arguments.command and arguments.subject == REFERENCE.name:
+        parser.error("--command: the reference's mutants are built into highwater; choose another --subject")
     arguments.half = arguments.half or ("both" if arguments.only else HALVES[0])
     return arguments
 
 
 def select(mutants: list[Mutant], arguments: argparse.Namespace) -> list[Mutant]:
+    if unknown := set(arguments.only or []) - {word for one in mutants for word in (str(one.number), one.name)}:
+        raise Failure(f"--only: the last build of {arguments.subject} has no mutant {', '.join(sorted(unknown))}")
     chosen = [
         mutant
         for mutant in mutants
         if arguments.half in ("both", half(mutant))
         and any(part in mutant.file for part in arguments.files.split(","))
-        and (not arguments.only or mutant.number in arguments.only)
+        and ({str(mutant.number), mutant.name} & set(arguments.only) if arguments.only else bool(mutant.planted) == arguments.planted)
     ]
     return shuffled(chosen[:: arguments.every])[arguments.skip :]
 
 
-def judge_all(judge: Judge, mutants: list[Mutant], jobs: int) -> None:
+def judge_all(judge: Results, mutants: list[Mutant], jobs: int, reveal: bool) -> None:
     pool = ThreadPoolExecutor(jobs)
     try:
+        prepared = pool.submit(judge.prepare)
+        judged: dict[Future[Any], Mutant] = {pool.submit(judge.judge, mutant): mutant for mutant in mutants}
+        count = 0
         with suppress(InterruptedError):
-            for count, (mutant, result) in enumerate(zip(mutants, pool.map(judge.judge, mutants)), 1):
-                note(f"{count}/{len(mutants)} {result.outcome} {result.stage} {mutant.number} {mutant.name}")
+            for done in as_completed([prepared, *judged]):
+                if result := done.result():
+                    count += 1
+                    note(f"{count}/{len(mutants)} {line_of(judged[done], result, reveal)}")
+    except Failure:
+        STOP.set()
+        raise
     finally:
         pool.shutdown(cancel_futures=True)
 
 
-def finished_prefix(judge: Judge, mutants: list[Mutant]) -> dict[Mutant, Result]:
+def finished_prefix(judge: Results, mutants: list[Mutant]) -> dict[Mutant, Result]:
     """Results behind a gap are not counted: they would favour mutants that die quickly."""
     results = {}
     for mutant in mutants:
@@ -92,14 +128,37 @@ def finished_prefix(judge: Judge, mutants: list[Mutant]) -> dict[Mutant, Result]
     return results
 
 
-def score(arguments: argparse.Namespace) -> bool:
-    work = Work(arguments.work.resolve(), arguments.command and arguments.command.resolve())
-    subject, labels = SUBJECTS[arguments.subject], read_labels()
+def build(work: Work, subject: Subject, arguments: argparse.Namespace) -> None:
     rebuild = not (arguments.keep or arguments.report)
+    if subject.launch:
+        size = 0 if arguments.planted else (arguments.skip or 0) + (sample_size(subject, arguments) or 0)
+        if rebuild or not work.servers.exists():
+            build_servers(work, arguments.profile, {key(subject, arguments.half): size})
+        return
     if not arguments.command and (rebuild or not work.command.exists()):
         work.build_reference(arguments.opt_level)
     if subject == TIKV and (rebuild or not work.adapter.exists()):
         work.build_tikv()
+
+
+def sample_size(subject: Subject, arguments: argparse.Namespace) -> int | None:
+    is_usual = subject.launch and not arguments.planted and not arguments.only
+    return arguments.sample or (dict(zip(HALVES, subject.samples)).get(arguments.half) if is_usual else None)
+
+
+def judge_for(work: Work, subject: Subject, arguments: argparse.Namespace) -> Results:
+    if not subject.launch:
+        return Judge(work, subject, arguments.seed, arguments.schedules)
+    options = [f"--seed={arguments.seed}", *([f"--schedules={arguments.schedules}"] if arguments.schedules else [])]
+    options += [*(arguments.suite_options or []), *(arguments.parts or [])]
+    launch = arguments.launch or ROOT / "conformance/launch" / subject.launch
+    return LaunchJudge(work, subject, Run(launch, options, arguments.limit or LIMIT_SECONDS))
+
+
+def score(arguments: argparse.Namespace) -> bool:
+    work = Work(arguments.work.resolve(), arguments.command and arguments.command.resolve())
+    subject, labels = SUBJECTS[arguments.subject], read_labels()
+    build(work, subject, arguments)
     if arguments.build_only:
         return True
     population = select(work.mutants(subject), arguments)
@@ -107,16 +166,22 @@ def score(arguments: argparse.Namespace) -> bool:
         raise Failure("--half, --files, --only and --skip leave no mutant")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM):
         signal.signal(number, lambda *_: STOP.set())
-    judge, sample = Judge(work, subject, arguments.seed, arguments.schedules), population[: arguments.sample]
+    judge, sample = judge_for(work, subject, arguments), population[: sample_size(subject, arguments)]
+    if arguments.show and isinstance(judge, LaunchJudge):
+        raise SystemExit(judge.show(sample[0]))
     if not arguments.report:
         signal.alarm(arguments.seconds or 0)
-        judge_all(judge, sample, arguments.jobs)
+        judge_all(judge, sample, arguments.jobs, arguments.reveal)
     results = finished_prefix(judge, sample)
     if not results:
         raise Failure("no mutant of this build has been judged")
-    print(f"{subject.name}, {arguments.half}: {len(results)} of {len(population)} mutants judged\n")
-    passed = report(results, labels)
-    if arguments.seeds:
+    print(f"{subject.name}, {arguments.half}: {len(results)} of {len(population)} mutants judged")
+    if isinstance(judge, LaunchJudge):
+        print(f"without a mutant: {judge.unmutated()}\nthe suite's output is in {judge.folder}")
+    print()
+    is_planted = all(mutant.planted for mutant in results)
+    passed = report_planted(subject, results, arguments.reveal) if is_planted else report(subject, results, labels)
+    if arguments.seeds and isinstance(judge, Judge):
         if judge.fails_simulation(0, arguments.seeds):
             raise Failure("the simulation fails without a mutant")
         for mutant, result in results.items():
@@ -127,7 +192,12 @@ def score(arguments: argparse.Namespace) -> bool:
 
 def main() -> int:
     try:
-        return 0 if score(parse()) else 1
+        arguments = parse()
+        if arguments.check:
+            spans = [bug.span() for subject in SERVERS for bug in bugs_of(subject)]
+            print(f"{len(spans)} planted bugs apply")
+            return 0
+        return 0 if score(arguments) else 1
     except InterruptedError:
         note("mutants: interrupted")
     except (Failure, OSError, subprocess.CalledProcessError) as error:

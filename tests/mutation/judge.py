@@ -5,7 +5,9 @@ import os
 import resource
 import shlex
 import tempfile
+from abc import ABC, abstractmethod
 from dataclasses import asdict, dataclass
+from pathlib import Path
 from typing import Any
 
 from . import Failure, note
@@ -15,7 +17,7 @@ from .process import WALL_SECONDS, Ended, run
 from .subjects import TIKV, Subject
 from .switch import EXECUTED
 
-KILLED = ("violated", "crashed", "hung")
+KILLED = ("violated", "crashed", "hung", "unstarted")
 OUTCOMES = (*KILLED, "inconclusive", "survived", "unreached")
 WRITTEN = "written"
 FUZZ = "fuzz"
@@ -37,6 +39,34 @@ class Result:
     outcome: str
     stage: str = ""
     detail: str = ""
+    # For a server: the violated clause, and the time until the verdict.
+    clause: str = ""
+    seconds: float = 0
+
+
+class Results(ABC):
+    """A judge's stored results. They hold for one build only."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        folder.mkdir(parents=True, exist_ok=True)
+
+    def prepare(self) -> None:
+        """Work that runs beside the first mutants, and must succeed for their results to count."""
+
+    @abstractmethod
+    def decide(self, mutant: Mutant) -> Result: ...
+
+    def known(self, mutant: Mutant) -> Result | None:
+        path = self.folder / f"{mutant.number}.json"
+        return Result(**json.loads(path.read_text())) if path.exists() else None
+
+    def judge(self, mutant: Mutant) -> Result:
+        result = self.known(mutant) or self.decide(mutant)
+        partial = self.folder / f"{mutant.number}.partial"
+        partial.write_text(json.dumps(asdict(result)))
+        partial.replace(partial.with_suffix(".json"))
+        return result
 
 
 @dataclass(frozen=True)
@@ -72,12 +102,10 @@ def result_of(stage: str, ended: Ended) -> Result:
     return Result("survived")
 
 
-class Judge:
+class Judge(Results):
     def __init__(self, work: Work, subject: Subject, seed: int, schedules: int | None) -> None:
         self.work, self.subject, self.seed, self.schedules = work, subject, seed, schedules
-        # Results hold for one build only.
-        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{seed}-{schedules or 'all'}"
-        self.folder.mkdir(parents=True, exist_ok=True)
+        super().__init__(work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{seed}-{schedules or 'all'}")
         path = self.folder / "baselines.json"
         if not path.exists():
             path.write_text(json.dumps([asdict(one) for one in self.measure_all()]))
@@ -112,18 +140,7 @@ class Judge:
                 raise Failure(f"the suite fails without a mutant: {result}")
             return Baseline(stage, ids, children_seconds() - before, sorted(set(map(int, executed))))
 
-    def known(self, mutant: Mutant) -> Result | None:
-        path = self.folder / f"{mutant.number}.json"
-        return Result(**json.loads(path.read_text())) if path.exists() else None
-
-    def judge(self, mutant: Mutant) -> Result:
-        result = self.known(mutant) or self.play_stages(mutant)
-        partial = self.folder / f"{mutant.number}.partial"
-        partial.write_text(json.dumps(asdict(result)))
-        partial.replace(partial.with_suffix(".json"))
-        return result
-
-    def play_stages(self, mutant: Mutant) -> Result:
+    def decide(self, mutant: Mutant) -> Result:
         worst = Result("unreached")
         for stage in [FUZZ, WRITTEN, *sorted(self.subject.stages, key=lambda kind: kind != self.subject.kind(mutant.file))]:
             reaching = [one for one in self.baselines if one.stage == stage and mutant.function in one.functions]

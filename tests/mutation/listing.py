@@ -18,7 +18,7 @@ HALVES = ("development", "held-out")
 
 @dataclass(frozen=True)
 class Mutant:
-    # Its place in cargo-mutants' list, which switches it on.
+    # Switches it on. It holds for one build only.
     number: int
     # File, function, change, and its rank among equal changes in that function. No line number.
     name: str
@@ -32,14 +32,20 @@ class Mutant:
     # The number of the function's first mutant.
     function: int
     replacement: str
+    # The half of a planted bug, whose name is that in its file. Empty for a mechanical mutant.
+    planted: str = ""
 
 
 def draw(purpose: str, name: str) -> int:
     return int.from_bytes(hashlib.sha256(f"{SEED} {purpose} {name}".encode()).digest()[:8], "big")
 
 
+def half_of(name: str) -> str:
+    return HALVES[draw("half", name) % 2]
+
+
 def half(mutant: Mutant) -> str:
-    return HALVES[draw("half", mutant.name) % 2]
+    return mutant.planted or half_of(mutant.name)
 
 
 def shuffled(mutants: list[Mutant]) -> list[Mutant]:

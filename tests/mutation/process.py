@@ -1,4 +1,4 @@
-"""Runs a command under limits on CPU time and memory. Linux only."""
+"""Runs a command under limits on time and memory. Linux only."""
 
 import os
 import signal
@@ -38,22 +38,36 @@ def session(leader: int) -> dict[int, float]:
 
 
 def run(command: list[str], variables: dict[str, str], cpu_seconds: float) -> Ended:
-    deadline = time.monotonic() + WALL_SECONDS
+    return watch(["prlimit", f"--as={MEMORY_BYTES}", "--core=0", *command], variables, WALL_SECONDS, cpu_seconds)
+
+
+def watch(
+    command: list[str],
+    variables: dict[str, str],
+    wall_seconds: float,
+    cpu_seconds: float | None = None,
+    directory: str | None = None,
+    shown: bool = False,
+) -> Ended:
+    """The output of a command that is `shown` goes to ours, and is not returned."""
+    deadline = time.monotonic() + wall_seconds
     with subprocess.Popen(
-        ["prlimit", f"--as={MEMORY_BYTES}", "--core=0", *command],
+        command,
+        cwd=directory,
         env=os.environ | variables,
         stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
+        stdout=None if shown else subprocess.PIPE,
+        stderr=None if shown else subprocess.PIPE,
         text=True,
+        errors="replace",
         start_new_session=True,
     ) as child:
         try:
             while not STOP.is_set():
                 with suppress(subprocess.TimeoutExpired):
                     stdout, stderr = child.communicate(timeout=0.25)
-                    return Ended(child.returncode, stdout, stderr)
-                if sum(session(child.pid).values()) > cpu_seconds or time.monotonic() > deadline:
+                    return Ended(child.returncode, stdout or "", stderr or "")
+                if time.monotonic() > deadline or cpu_seconds and sum(session(child.pid).values()) > cpu_seconds:
                     return Ended(None, "", "")
             raise InterruptedError
         finally:

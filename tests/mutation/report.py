@@ -2,16 +2,18 @@
 
 import math
 import re
+import statistics
 from collections import Counter, defaultdict
 
 from . import ROOT, Failure
 from .judge import KILLED, OUTCOMES, Result
-from .listing import Mutant
+from .listing import HALVES, Mutant
+from .planted import bugs_of
+from .subjects import Subject
 
 SURVIVORS = ROOT / "tests/mutants.survivors"
 EXCUSED = ("equivalent:", "harmless:")
 UNLABELLED = "UNLABELLED"
-SHARE_MIN = 0.98
 
 
 def read_labels() -> dict[str, str]:
@@ -36,16 +38,49 @@ def share(killed: int, total: int) -> str:
     return f"{killed} of {total} = {killed / total:.1%} (95% interval {interval})"
 
 
-def print_table(results: dict[Mutant, Result]) -> None:
+def is_hidden(mutant: Mutant, reveal: bool) -> bool:
+    """Held-out planted bugs are few, and measure nothing once their names have been read."""
+    return mutant.planted == HALVES[1] and not reveal
+
+
+def line_of(mutant: Mutant, result: Result, reveal: bool) -> str:
+    seconds = f"after {result.seconds:.0f} s:" if result.seconds else ""
+    clause, name = ("", "") if is_hidden(mutant, reveal) else (result.clause, mutant.name)
+    return " ".join(filter(None, [result.outcome, result.stage, clause, seconds, str(mutant.number), name]))
+
+
+def print_kills(results: dict[Mutant, Result]) -> None:
+    kills = [result for result in results.values() if result.outcome in KILLED]
+    stages = Counter(result.stage for result in kills)
+    print("\nkilled by: " + ", ".join(f"{stage} {count}" for stage, count in stages.most_common()))
+    if seconds := [result.seconds for result in kills if result.seconds]:
+        print(f"seconds until the kill: median {statistics.median(seconds):.0f}, most {max(seconds):.0f}")
+
+
+def report_planted(subject: Subject, results: dict[Mutant, Result], reveal: bool) -> bool:
+    """A client can see the damage of every planted bug, so survivors have no labels."""
+    bugs = {bug.name: bug for bug in bugs_of(subject)}
+    for mutant, result in results.items():
+        print(line_of(mutant, result, reveal))
+        if result.outcome not in KILLED and not is_hidden(mutant, reveal) and (bug := bugs.get(mutant.name)):
+            print(f"    damage: {bug.damage}\n    needs: {bug.needs}")
+    print_kills(results)
+    killed = sum(result.outcome in KILLED for result in results.values())
+    print(f"killed: {share(killed, len(results))}; the minimum is {subject.minimum:.0%}")
+    return killed >= subject.minimum * len(results)
+
+
+def print_table(subject: Subject, results: dict[Mutant, Result]) -> None:
     rows: dict[str, Counter[str]] = defaultdict(Counter)
     for mutant, result in results.items():
-        rows[re.split(r"[/.]", mutant.file.partition("src/")[2])[0]][result.outcome] += 1
+        part = subject.kind(mutant.file) if subject.launch else None
+        rows[part or re.split(r"[/.]", mutant.file.partition("src/")[2])[0]][result.outcome] += 1
     print(f"\n| module | mutants | {' | '.join(OUTCOMES)} |\n|{'---|' * (len(OUTCOMES) + 2)}")
     for module, row in [*sorted(rows.items()), ("all", Counter(one.outcome for one in results.values()))]:
         print(f"| {module} | {row.total()} | {' | '.join(str(row[outcome]) for outcome in OUTCOMES)} |")
 
 
-def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
+def report(subject: Subject, results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     """Prints survivors and shares. Returns whether the share is high enough and the labels are in order."""
     excused = no_clause = unlabelled = mislabelled = 0
     for mutant, result in sorted(results.items(), key=lambda item: item[0].number):
@@ -59,17 +94,16 @@ def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
         else:
             continue
         print(f"{result.outcome} {mutant.number}, line {mutant.line}: {mutant.name} # {label}")
-    print_table(results)
+    print_table(subject, results)
+    print_kills(results)
     outcomes = Counter(result.outcome for result in results.values())
-    stages = Counter(result.stage for result in results.values() if result.outcome in KILLED)
-    killed, total = stages.total(), len(results)
-    print("\nkilled by: " + ", ".join(f"{stage} {count}" for stage, count in stages.most_common()))
+    killed, total = sum(outcomes[outcome] for outcome in KILLED), len(results)
     print(f"raw: {share(killed, total)}")
     print(f"in executed functions: {share(killed, total - outcomes['unreached'])}")
     print(f"adjusted: {share(killed, total - excused)}")
     breaking = total - excused - no_clause
-    print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}; the minimum is {SHARE_MIN:.0%}")
+    print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}; the minimum is {subject.minimum:.0%}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
     if mislabelled:
         print(f"{mislabelled} mutants labelled equivalent were killed: correct {SURVIVORS.name}")
-    return killed > 0 and killed >= SHARE_MIN * breaking and not unlabelled and not mislabelled
+    return killed > 0 and killed >= subject.minimum * breaking and not unlabelled and not mislabelled

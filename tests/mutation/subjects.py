@@ -5,6 +5,10 @@ from dataclasses import dataclass
 
 # Functions that only format or hash a value.
 PRESENTATION = re.compile(r"\b(Display|Debug|Error|Hash) for |::describe$")
+# In a server, also those that only log, count or assert.
+UNSEEN = re.compile(PRESENTATION.pattern + r"|(^|::)(describe|report|assert|metrics|status)(_\w+)?$")
+# Tests, switches and assertions; configuration; errors, metrics and views for operators.
+UNSEEN_FILES = r"tests\.rs$|/(flaws|rules|invariants|invalid|configs?|topic_config|settings|error|damage|metrics)(\.rs$|/)"
 
 
 @dataclass(frozen=True)
@@ -12,13 +16,19 @@ class Subject:
     name: str
     # The crates, each with its source folder.
     packages: dict[str, str]
-    # Path prefixes, each with the kind of system that exercises it most directly.
+    # Path prefixes, each with the kind of system that exercises it most directly, or with the part of a server.
     kinds: dict[str, str]
     # The searches that apply to it, as `judge.PARTS` names them.
     stages: tuple[str, ...]
     excluded_files: str
     # The environment variable that switches a mutant on.
     variable: str
+    excluded_functions: re.Pattern[str] = PRESENTATION
+    # The share of clause-breaking mutants that must be killed.
+    minimum: float = 0.98
+    # For a server: its file in conformance/launch, and the sizes of the development and held-out samples.
+    launch: str = ""
+    samples: tuple[int, int] = (0, 0)
 
     def kind(self, file: str) -> str | None:
         return next((kind for prefix, kind in self.kinds.items() if file.startswith(prefix)), None)
@@ -28,7 +38,7 @@ class Subject:
         return [f"--package={package}" for package in self.packages]
 
     def includes(self, file: str, function: str) -> bool:
-        excluded = re.search(self.excluded_files, file) or PRESENTATION.search(function)
+        excluded = re.search(self.excluded_files, file) or self.excluded_functions.search(function)
         return self.kind(file) is not None and not excluded
 
 
@@ -56,4 +66,50 @@ TIKV = Subject(
     variable="HIGHWATER_TIKV_MUTANT",
 )
 
-SUBJECTS = {subject.name: subject for subject in (REFERENCE, TIKV)}
+BROKER = Subject(
+    name="broker",
+    packages={"highwater-core-kafka": "reference/core/kafka/src"}
+    | {f"highwater-{name}": f"reference/{name}/src" for name in ("log", "quorum", "node", "server")},
+    kinds={f"reference/core/kafka/src/{name}/": name for name in ("controller", "group", "partition", "producer", "quorum")}
+    | {f"reference/{name}/src/": name for name in ("log", "node", "server")}
+    | {"reference/core/kafka/src/log_view.rs": "log", "reference/quorum/src/log/": "quorum", "reference/quorum/src/kafka/": "quorum"},
+    stages=(),
+    excluded_files="|".join(
+        [
+            UNSEEN_FILES,
+            r"/(view|trace|reconfigure|alter_configs|acls|(update_)?features|describe_\w+)\.rs$",
+            # Not in the launch file's broker: ZooKeeper mode, several directories, the simulation, the client's assignors.
+            r"/zookeeper|/join/|/spread\.rs$|/(log_)?directories\.rs$|/assign_replicas|/simulated/|/shared/|/group/assign/",
+            # For data directories that Kafka or an earlier version wrote.
+            r"/(foreign|overwritten|unidentified|transactions|kept)\.rs$",
+        ]
+    ),
+    variable="HIGHWATER_SERVER_MUTANT",
+    excluded_functions=UNSEEN,
+    minimum=0.9,
+    launch="reference.toml",
+    samples=(60, 120),
+)
+
+COORDINATION = Subject(
+    name="coordination",
+    packages={"highwater-core-zookeeper": "reference/core/zookeeper/src"}
+    | {f"highwater-{name}": f"reference/{name}/src" for name in ("ensemble", "coordination")},
+    kinds={
+        "reference/core/zookeeper/src/coordination/": "coordination",
+        "reference/core/zookeeper/src/zab/": "zab",
+        "reference/ensemble/src/": "ensemble",
+        "reference/coordination/src/": "server",
+    },
+    stages=(),
+    excluded_files=UNSEEN_FILES + r"|/words/|/(stats|digest)\.rs$",
+    variable=BROKER.variable,
+    excluded_functions=UNSEEN,
+    minimum=0.9,
+    launch="coordination.toml",
+    samples=(30, 60),
+)
+
+# They share one build.
+SERVERS = (BROKER, COORDINATION)
+SUBJECTS = {subject.name: subject for subject in (REFERENCE, TIKV, *SERVERS)}

@@ -1,0 +1,112 @@
+"""Builds one program with both servers, all their planted bugs, and a sample of their mechanical mutants."""
+
+import json
+import math
+import shutil
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+from . import ROOT, Failure, note
+from .build import Work, digest, mirror, sources, write, write_switched
+from .listing import HALVES, Mutant, half, shuffled
+from .operators import Source, rust_parser
+from .planted import FOLDER, bugs_of
+from .subjects import SERVERS, Subject
+
+PACKAGE = "highwater-mutated-servers"
+MANIFEST = f"""
+[package]
+name = "{PACKAGE}"
+edition.workspace = true
+
+[dependencies]
+highwater-coordination.path = "../reference/coordination"
+highwater-server.path = "../reference/server"
+tokio = {{ version = "1", features = ["macros", "rt", "signal"] }}
+tracing-subscriber = {{ version = "0.3", default-features = false, features = ["fmt", "ansi"] }}
+"""
+PACKAGES = {name: folder for subject in SERVERS for name, folder in subject.packages.items()}
+# More mutants are tried than are wanted, because some do not compile.
+SURPLUS = 1.3
+
+
+def key(subject: Subject, which: str) -> str:
+    return f"{subject.name} {which}"
+
+
+def numbered(mutants: list[Mutant]) -> list[Mutant]:
+    """Numbers them in the order of the draw, so that a number says nothing about a held-out bug."""
+    functions: dict[tuple[str, int], int] = {}
+    return [
+        replace(one, number=number, function=functions.setdefault((one.file, one.function_start), number))
+        for number, one in enumerate(shuffled(mutants), 1)
+    ]
+
+
+def propose(folder: Path, sizes: dict[str, int]) -> list[Mutant]:
+    parser, mutants = rust_parser(folder), []
+    for subject in SERVERS:
+        paths = sorted(path for source in subject.packages.values() for path in (ROOT / source).rglob("*.rs"))
+        files = [file for path in paths if subject.kind(file := str(path.relative_to(ROOT)))]
+        parsed = {file: Source(parser, file) for file in files}
+        mutants += [parsed[bug.file].planted(bug) for bug in bugs_of(subject)]
+        listed = shuffled([one for source in parsed.values() for one in source.mechanical(subject)])
+        note(f"{subject.name}: {len(listed)} mechanical mutants in {len({one.file for one in listed})} files")
+        for which in HALVES:
+            mutants += [one for one in listed if half(one) == which][: math.ceil(SURPLUS * sizes[key(subject, which)])]
+    return numbered(mutants)
+
+
+def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[str]) -> list[Mutant]:
+    """Builds the program, and returns the mutants in it. Adds the names of those that do not compile to `rejected`."""
+    tree = work.folder / "servers-tree"
+    own = {
+        "Cargo.toml": (ROOT / "Cargo.toml").read_bytes().replace(b"\nmembers = [", b'\nmembers = ["mutated",', 1),
+        "mutated/Cargo.toml": MANIFEST.encode(),
+        "mutated/src/main.rs": Path(__file__).with_name("servers.rs").read_bytes(),
+    }
+    for name, content in own.items():
+        write(tree / name, content)
+    mirror(ROOT, tree, sources(ROOT) | set(own), (*own, *PACKAGES.values()))
+    words = ["build", f"--package={PACKAGE}"]
+    # As in a shipped build, a mutant must do its damage rather than trip a check.
+    for check in ("debug-assertions", "overflow-checks"):
+        words += [f"--config=profile.{profile}.package.{name}.{check}=false" for name in PACKAGES]
+    while True:
+        mutants = [one for one in proposed if one.name not in rejected]
+        note(f"building {len(mutants)} of {len(proposed)} mutants in {tree}")
+        lines = write_switched(ROOT, tree, PACKAGES.values(), mutants, SERVERS[0].variable, len(proposed) + 1)
+        errors = work.rejected(tree, tree, lines, words, profile)
+        if not errors:
+            shutil.copy(work.folder / "target" / {"dev": "debug"}.get(profile, profile) / PACKAGE, work.servers)
+            return mutants
+        for one in mutants:
+            if one.number in errors and one.planted:
+                raise Failure(f"{one.name} does not compile; correct it in {FOLDER}\n{errors[one.number]}")
+        rejected.update(one.name for one in mutants if one.number in errors)
+
+
+def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> None:
+    """Does nothing if the last build will do. `wanted` has the sizes of samples, by `key`, that may exceed the usual."""
+    path = work.folder / "servers.json"
+    last: dict[str, Any] = json.loads(path.read_text()) if path.exists() else {}
+    names = sorted(name for name in sources(ROOT) if name.startswith(("reference/", "Cargo.")))
+    rules = [Path(__file__).with_name(name) for name in ("subjects.py", "operators.py", "switch.py", "servers.rs")]
+    usual = {key(subject, which): size for subject in SERVERS for which, size in zip(HALVES, subject.samples)}
+    state: dict[str, Any] = {
+        "sources": digest(ROOT / name for name in names),
+        "rules": digest(rules + sorted(FOLDER.glob("*.toml"))),
+        "profile": profile or last.get("profile", "release"),
+        "sizes": {name: max(size, wanted.get(name, 0), last.get("sizes", {}).get(name, 0)) for name, size in usual.items()},
+    }
+    if work.servers.exists() and all(last.get(name) == value for name, value in state.items()):
+        return
+    work.servers.unlink(missing_ok=True)
+    rejected = set(last["rejected"] if last.get("sources") == state["sources"] else [])
+    try:
+        mutants = compile_in(work, propose(work.folder, state["sizes"]), state["profile"], rejected)
+    finally:
+        write(path, json.dumps(state | {"rejected": sorted(rejected)}).encode())
+    for subject in SERVERS:
+        work.index(subject).write_text(json.dumps({"mutants": [asdict(one) for one in mutants if subject.kind(one.file)]}))

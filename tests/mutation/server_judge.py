@@ -1,0 +1,132 @@
+"""Judges a mutant of a server as a third party's product is judged: on real processes, through a launch file."""
+
+import hashlib
+import json
+import os
+import tempfile
+import threading
+import time
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from . import Failure, note
+from .build import Work, digest
+from .judge import KILLED, Result, Results
+from .listing import Mutant
+from .process import MEMORY_BYTES, Ended, watch
+from .subjects import Subject
+from .switch import EXECUTED
+
+# The start of the node's command in a launch file. Its other commands keep the unmutated program.
+COMMAND = 'command = ["{{program}}"'
+# A mutant may write without end.
+FILE_BYTES = 1 << 30
+
+
+@dataclass(frozen=True)
+class Run:
+    """What the suite is asked to do with each mutant."""
+
+    launch: Path
+    # Options and parts, for `highwater conformance`.
+    words: list[str]
+    limit_seconds: int
+
+
+def isolated(command: list[str]) -> list[str]:
+    """In namespaces of its own. Its ports meet no other run's, and all its processes end with it."""
+    user = ["--map-root-user"] if os.geteuid() else []
+    namespaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    # The shell stays as process 1, which reaps orphans.
+    return ["unshare", *user, *namespaces, "bash", "-c", 'ip link set lo up || exit 2; "$@"; exit', "bash", *command]
+
+
+def verdict(ended: Ended, seconds: float) -> Result:
+    """Only the suite's own verdict kills. Running out of time, or a crash of the suite, is no verdict."""
+    if ended.code == 2:
+        return Result("unstarted", "start", ended.stderr.strip()[-2000:], seconds=seconds)
+    if ended.code not in (0, 1, 3) or not ended.stdout.startswith("{"):
+        cause = "out of time" if ended.code is None else f"exit status {ended.code}: {ended.stderr.strip()[-2000:]}"
+        return Result("inconclusive", "", cause, seconds=seconds)
+    cases: list[dict[str, Any]] = json.loads(ended.stdout)["cases"]
+    doubts = [case for case in cases if case["verdict"] == "inconclusive"]
+    for case in [case for case in cases if case["violates"]] + doubts:
+        failure = case.get("failure") or {}
+        clause = failure.get("invariant") or " ".join(case.get("clauses", []))
+        found = failure.get("found") or case.get("because", "")
+        return Result("violated" if case["violates"] else "inconclusive", case["id"], found, clause, seconds)
+    return Result("survived", seconds=seconds) if ended.code == 0 else Result("inconclusive", "", "nothing was played", seconds=seconds)
+
+
+class LaunchJudge(Results):
+    def __init__(self, work: Work, subject: Subject, run: Run) -> None:
+        self.work, self.subject, self.run = work, subject, run
+        text = run.launch.read_text()
+        if text.count(COMMAND) != 1:
+            raise Failure(f"{run.launch}: expected one line that starts with {COMMAND}")
+        limited = ["prlimit", f"--data={MEMORY_BYTES}", f"--fsize={FILE_BYTES}", "--core=0", str(work.servers)]
+        text = text.replace(COMMAND, f"command = {json.dumps(limited)[:-1]}")
+        asked = hashlib.sha256(repr((text, run.words, run.limit_seconds)).encode()).hexdigest()[:8]
+        super().__init__(work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{asked}")
+        self.launch = self.folder / run.launch.name
+        self.launch.write_text(text)
+        self.measuring = threading.Lock()
+        self.false_alarm: Failure | None = None
+
+    def command(self, *options: str) -> list[str]:
+        return isolated([str(self.work.command), "conformance", f"--target=launch:{self.launch}", "--fail-fast", *options, *self.run.words])
+
+    def play(self, name: str, variables: dict[str, str]) -> Result:
+        """Keeps the suite's output as NAME.log."""
+        with tempfile.TemporaryDirectory(prefix="mutant-") as scratch:
+            began = time.monotonic()
+            command = self.command("--shrink-runs=0", "--json=-")
+            ended = watch(command, variables | {"TMPDIR": scratch}, self.run.limit_seconds, directory=scratch)
+            seconds = round(time.monotonic() - began, 1)
+        (self.folder / f"{name}.log").write_text(ended.stderr + ended.stdout)
+        return verdict(ended, seconds)
+
+    def show(self, mutant: Mutant) -> int:
+        """Plays one mutant with the suite's usual output, and returns its exit code. Stores nothing."""
+        with tempfile.TemporaryDirectory(prefix="mutant-") as scratch:
+            variables = {self.subject.variable: str(mutant.number), "TMPDIR": scratch}
+            code = watch(self.command(), variables, self.run.limit_seconds, shown=True).code
+        if code is None:
+            raise Failure(f"no verdict within {self.run.limit_seconds} s; raise --limit")
+        return code
+
+    def baseline(self) -> set[int]:
+        """The functions that a run without a mutant executes. That run must raise no alarm."""
+        path = self.folder / "baseline.json"
+        with self.measuring:
+            if self.false_alarm:
+                raise self.false_alarm
+            if not path.exists():
+                with tempfile.NamedTemporaryFile("r") as executed:
+                    result = self.play("baseline", {EXECUTED: executed.name})
+                    functions = sorted(set(map(int, executed)))
+                note(f"without a mutant: {result.outcome} {result.stage} {result.detail}")
+                if result.outcome in KILLED or result.outcome != "survived" and not result.stage:
+                    self.false_alarm = Failure(f"the suite fails without a mutant; see {self.folder / 'baseline.log'}")
+                    raise self.false_alarm
+                path.write_text(json.dumps({"result": asdict(result), "functions": functions}))
+            return set(json.loads(path.read_text())["functions"])
+
+    def unmutated(self) -> str:
+        """The baseline's outcome, without which kills could be false alarms."""
+        path = self.folder / "baseline.json"
+        if not path.exists():
+            raise Failure("the run without a mutant has not passed, so no result counts; repeat the command without --report")
+        result = Result(**json.loads(path.read_text())["result"])
+        outcome = "holds" if result.outcome == "survived" else f"{result.stage} is inconclusive"
+        return f"{outcome}, after {result.seconds:.0f} s"
+
+    def prepare(self) -> None:
+        self.baseline()
+
+    def decide(self, mutant: Mutant) -> Result:
+        # A planted bug may need a fault that the baseline happened not to draw.
+        if not mutant.planted and mutant.function not in self.baseline():
+            return Result("unreached")
+        return self.play(str(mutant.number), {self.subject.variable: str(mutant.number)})
