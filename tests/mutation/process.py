@@ -37,6 +37,12 @@ def session(leader: int) -> dict[int, float]:
     return seconds
 
 
+def end(leader: int) -> None:
+    for pid in session(leader):
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+
 def run(command: list[str], variables: dict[str, str], cpu_seconds: float) -> Ended:
     return watch(["prlimit", f"--as={MEMORY_BYTES}", "--core=0", *command], variables, WALL_SECONDS, cpu_seconds)
 
@@ -68,9 +74,9 @@ def watch(
                     stdout, stderr = child.communicate(timeout=0.25)
                     return Ended(child.returncode, stdout or "", stderr or "")
                 if time.monotonic() > deadline or cpu_seconds and sum(session(child.pid).values()) > cpu_seconds:
-                    return Ended(None, "", "")
+                    end(child.pid)
+                    stdout, stderr = child.communicate()
+                    return Ended(None, stdout or "", stderr or "")
             raise InterruptedError
         finally:
-            for pid in session(child.pid):
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            end(child.pid)

@@ -52,7 +52,7 @@ def line_of(mutant: Mutant, result: Result, reveal: bool) -> str:
 def print_kills(results: dict[Mutant, Result]) -> None:
     kills = [result for result in results.values() if result.outcome in KILLED]
     stages = Counter(result.stage for result in kills)
-    print("\nkilled by: " + ", ".join(f"{stage} {count}" for stage, count in stages.most_common()))
+    print("\nkilled by: " + (", ".join(f"{stage} {count}" for stage, count in stages.most_common()) or "nothing"))
     if seconds := [result.seconds for result in kills if result.seconds]:
         print(f"seconds until the kill: median {statistics.median(seconds):.0f}, most {max(seconds):.0f}")
 

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import resource
 import tempfile
 import threading
 import time
@@ -65,8 +66,10 @@ class LaunchJudge(Results):
         text = run.launch.read_text()
         if text.count(COMMAND) != 1:
             raise Failure(f"{run.launch}: expected one line that starts with {COMMAND}")
-        limited = ["prlimit", f"--data={MEMORY_BYTES}", f"--fsize={FILE_BYTES}", "--core=0", str(work.servers)]
-        text = text.replace(COMMAND, f"command = {json.dumps(limited)[:-1]}")
+        # `highwater` raises its own limit on open files.
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        limited = ["prlimit", f"--data={MEMORY_BYTES}", f"--fsize={FILE_BYTES}", f"--nofile={files}", "--core=0", str(work.servers)]
+        text = text.replace(COMMAND, f"command = {json.dumps(limited)[:-1]}").replace("{{here}}", str(run.launch.resolve().parent))
         asked = hashlib.sha256(repr((text, run.words, run.limit_seconds)).encode()).hexdigest()[:8]
         super().__init__(work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{asked}")
         self.launch = self.folder / run.launch.name
@@ -89,9 +92,7 @@ class LaunchJudge(Results):
 
     def show(self, mutant: Mutant) -> int:
         """Plays one mutant with the suite's usual output, and returns its exit code. Stores nothing."""
-        with tempfile.TemporaryDirectory(prefix="mutant-") as scratch:
-            variables = {self.subject.variable: str(mutant.number), "TMPDIR": scratch}
-            code = watch(self.command(), variables, self.run.limit_seconds, shown=True).code
+        code = watch(self.command(), {self.subject.variable: str(mutant.number)}, self.run.limit_seconds, shown=True).code
         if code is None:
             raise Failure(f"no verdict within {self.run.limit_seconds} s; raise --limit")
         return code
@@ -106,7 +107,7 @@ class LaunchJudge(Results):
                 with tempfile.NamedTemporaryFile("r") as executed:
                     result = self.play("baseline", {EXECUTED: executed.name})
                     functions = sorted(set(map(int, executed)))
-                note(f"without a mutant: {result.outcome} {result.stage} {result.detail}")
+                note("without a mutant: " + ("holds" if result.outcome == "survived" else f"{result.outcome} {result.stage}: {result.detail}"))
                 if result.outcome in KILLED or result.outcome != "survived" and not result.stage:
                     self.false_alarm = Failure(f"the suite fails without a mutant; see {self.folder / 'baseline.log'}")
                     raise self.false_alarm
