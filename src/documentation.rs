@@ -31,7 +31,7 @@ pub(crate) fn schema(which: SchemaOf) -> Result<Exit, Failure> {
         #[cfg(feature = "suite")]
         SchemaOf::Scenario => schemars::schema_for!(highwater_conformance_suite::scenario::Scenario),
         #[cfg(feature = "suite")]
-        SchemaOf::Adapter => schemars::schema_for!(highwater_conformance_suite::adapter::protocol::Message),
+        SchemaOf::Adapter => highwater_conformance_suite::adapter::protocol::schema(),
         #[cfg(feature = "suite")]
         SchemaOf::Trace => schemars::schema_for!(highwater_conformance_suite::admission::Trace),
         #[cfg(not(feature = "suite"))]

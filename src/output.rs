@@ -108,7 +108,7 @@ pub(crate) fn text_style() -> TextStyle {
 
 /// Prints a line to standard error. Failures are ignored, because there is nowhere to report them.
 pub(crate) fn say(text: &str) {
-    say_styled(&printable_lines(&with_words_escaped(text)));
+    let _ = writeln!(anstream::stderr(), "{}", printable_lines(&with_words_escaped(text)));
 }
 
 /// Like [`say`], but keeps colours.

@@ -14,7 +14,6 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 KINDS = {
     "quorum": "quorums",
-    "quorum/reconfig": "voters",
     "partition": "clusters",
     "controller": "clusters",
     "zab": "ensembles",
@@ -30,7 +29,7 @@ SPEED_MIN = 10
 def safety_flaws() -> dict[str, str]:
     """Each safety flaw, with the kind of system that has it."""
     flaws = {
-        flaw: kind
+        flaw: "voters" if flaw.startswith("F") else kind
         for core, kind in KINDS.items()
         for flaw in re.findall(r'id: "(\w+)"', next(ROOT.glob(f"reference/core/*/src/{core}/flaws.rs")).read_text())
     }

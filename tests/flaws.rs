@@ -47,7 +47,7 @@ fn flaws_of_the_model_fall_in_the_cases_that_name_them() {
 #[test]
 fn reconfig_flaws_fail_a_case() {
     let cases = cases().expect("cases that can be read");
-    for flaw in highwater_core::quorum::reconfig::FLAWS.iter().filter(|flaw| flaw.id != "F29") {
+    for flaw in highwater_core::quorum::QUORUM_FLAWS.iter().filter(|flaw| ("F01".."F29").contains(&flaw.id)) {
         let mut flawed = ReferenceQuorum::with_flaw(flaw.id).expect("the reference has it");
         let mut named = cases.iter().filter(|case| case.scenario.kills.iter().any(|id| id == flaw.id));
         let fails =

@@ -84,8 +84,8 @@ fn defined() -> BTreeMap<String, String> {
 }
 
 /// The cores of the reference that have rules and flaws.
-const CORES: [&str; 8] =
-    ["quorum", "reconfig", "partition", "controller", "coordination", "zab", "zookeeper-mode", "election"];
+const CORES: [&str; 7] =
+    ["quorum", "partition", "controller", "coordination", "zab", "zookeeper-mode", "election"];
 
 /// A core's source directory, its package, and the test of its flaws.
 fn home(core: &str) -> (String, String, String) {
@@ -98,12 +98,7 @@ fn home(core: &str) -> (String, String, String) {
                 format!("{home}/tests/agent"),
             )
         }
-        // The suite tests voter changes and candidates.
-        "reconfig" => (
-            "reference/core/kafka/src/quorum/reconfig".to_owned(),
-            "highwater --test flaws ".to_owned(),
-            "tests".to_owned(),
-        ),
+        // The suite tests candidates.
         "election" => {
             ("reference/election/src".to_owned(), "highwater --test flaws ".to_owned(), "tests".to_owned())
         }
@@ -162,8 +157,8 @@ fn core_flaws() -> Vec<CoreFlaw> {
 fn core_rules(core: &str) -> Vec<CoreRule> {
     let path = root().join(format!("{}/rules.rs", home(core).0));
     let source = read(&path);
-    let body = between(&source, "pub struct Rules {\n", "\n    }\n");
-    let body = body.unwrap_or_else(|| panic!("{}: has no `pub struct Rules`", path.display()));
+    let body = between(&source, "Rules {\n", "\n    }\n");
+    let body = body.unwrap_or_else(|| panic!("{}: has no struct of rules", path.display()));
     let mut rules = Vec::new();
     let mut clauses = Vec::new();
     for line in body.lines().map(str::trim) {
@@ -310,10 +305,12 @@ fn flaws_of_cores_have_pages_that_name_rules_clause_and_command() {
             let command = format!("simulate --flaw {id} --profile {profile} --seeds {seeds}`");
             assert!(page.contains(&command), "{page_of}: does not say {command:?}");
         } else {
-            let command = format!("cargo test -p {}", home(flaw.core).1);
+            // The suite tests voter changes, as it does candidates.
+            let (_, package, folder) = home(if flaw.id.starts_with('F') { "election" } else { flaw.core });
+            let command = format!("cargo test -p {package}");
             let test = page.split(&command).nth(1).and_then(|rest| rest.split(['`', ' ', '\n']).next());
             let test = test.unwrap_or_else(|| panic!("{page_of}: does not say {command:?} and a test"));
-            let tests = read(&root().join(format!("{}/flaws.rs", home(flaw.core).2)));
+            let tests = read(&root().join(format!("{folder}/flaws.rs")));
             assert!(tests.contains(&format!("fn {test}()")), "{page_of}: there is no test {test}");
         }
     }
@@ -518,7 +515,7 @@ fn schemas_in_specs_are_fresh() {
         ("story", schema_for!(highwater_model::trace::Story)),
         ("conformance", schema_for!(highwater_conformance_suite::results::Report)),
         ("scenario", schema_for!(highwater_conformance_suite::scenario::Scenario)),
-        ("adapter", schema_for!(highwater_conformance_suite::adapter::protocol::Message)),
+        ("adapter", highwater_conformance_suite::adapter::protocol::schema()),
         ("trace", schema_for!(highwater_conformance_suite::admission::Trace)),
     ];
     for (name, schema) in schemas {
@@ -529,5 +526,24 @@ fn schemas_in_specs_are_fresh() {
             "{}: is stale; write it anew with: highwater schema {name} > specs/{name}.schema.json",
             path.display()
         );
+    }
+}
+
+/// Other schemas and generated code refer to definitions by name.
+#[test]
+fn schemas_keep_the_definitions_of_every_release() {
+    let released = read(&root().join("tests/api/schemas.txt"));
+    for line in released.lines().filter(|line| !line.starts_with('#')) {
+        let (name, definitions) = line.split_once(": ").expect("SCHEMA: DEFINITION...");
+        let text = read(&root().join(format!("specs/{name}.schema.json")));
+        let schema: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        let released = definitions.split(' ').map(|definition| format!("/$defs/{definition}"));
+        let used = text.split(r##""$ref": "#"##).skip(1).filter_map(|rest| rest.split('"').next());
+        for pointer in released.chain(used.map(str::to_owned)) {
+            assert!(
+                schema.pointer(&pointer).is_some(),
+                "specs/{name}.schema.json: lacks {pointer}; add an alias"
+            );
+        }
     }
 }

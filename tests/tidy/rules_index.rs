@@ -62,7 +62,7 @@ fn model_links(links: &mut BTreeSet<Link>) {
 fn core_links(links: &mut BTreeSet<Link>) {
     let flaws = core_flaws();
     for core in CORES {
-        let sources = sources(home(core).0.trim_end_matches("/reconfig"));
+        let sources = sources(&home(core).0);
         for rule in core_rules(core) {
             let mut readers = Vec::new();
             for (path, text) in &sources {

@@ -42,18 +42,16 @@ pub fn flaws() -> Vec<Flaw> {
 /// `flaws`.
 #[cfg(feature = "flaws")]
 pub fn flaws() -> Vec<Flaw> {
-    let quorum = highwater_core::quorum::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "quorum"));
-    let reconfig =
-        highwater_core::quorum::reconfig::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "reconfig"));
+    // The matrix shows the flaws of voter changes, snapshots and pre-vote apart.
+    let part = |id: &str| if id.starts_with('F') { "reconfig" } else { "quorum" };
+    let quorum = highwater_core::quorum::QUORUM_FLAWS.iter().map(|flaw| (flaw.id, flaw.name, part(flaw.id)));
     let partition = highwater_core::partition::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "partition"));
     let controller = highwater_core::controller::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "controller"));
     let zab = highwater_core::zab::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "zab"));
     let coordination = highwater_core::coordination::FLAWS.iter();
     let coordination = coordination.map(|flaw| (flaw.id, flaw.name, "coordination"));
     let mut flaws: BTreeMap<&str, Flaw> = BTreeMap::new();
-    for (id, name, core) in
-        quorum.chain(reconfig).chain(partition).chain(controller).chain(zab).chain(coordination)
-    {
+    for (id, name, core) in quorum.chain(partition).chain(controller).chain(zab).chain(coordination) {
         flaws.entry(id).or_insert_with(|| Flaw { id, name, cores: Vec::new() }).cores.push(core);
     }
     flaws.into_values().collect()

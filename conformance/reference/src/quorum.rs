@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::batches;
-use highwater_core::quorum::{self, Timer, reconfig};
+use highwater_core::quorum::{QuorumRules, Timer};
 use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_quorum::{
@@ -49,13 +49,12 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10 * 3_600);
 /// The setting for how many bytes of log trigger a snapshot, after which the earlier log is discarded.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
 
-type Rules = (quorum::Rules, reconfig::Rules);
 type Running = Replica<SimulatedDisk, Digest>;
 
 /// Builds quorums of the reference.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReferenceQuorum {
-    rules: Rules,
+    rules: QuorumRules,
 }
 
 impl ReferenceQuorum {
@@ -65,8 +64,8 @@ impl ReferenceQuorum {
     /// If the core has no flaw with this id.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(id: &str) -> Result<Self, String> {
-        let rules = (super::flawed(quorum::FLAWS, id), super::flawed(reconfig::FLAWS, id));
-        if rules == Rules::default() {
+        let rules = super::flawed(highwater_core::quorum::QUORUM_FLAWS, id);
+        if rules == QuorumRules::default() {
             return Err(format!("the reference's quorum has no flaw {id}"));
         }
         Ok(Self { rules })
@@ -119,7 +118,7 @@ impl Builder for ReferenceQuorum {
 }
 
 impl World {
-    fn new(rules: Rules, setup: &Setup, is_dynamic: bool) -> Result<Self, Fault> {
+    fn new(rules: QuorumRules, setup: &Setup, is_dynamic: bool) -> Result<Self, Fault> {
         let mut config = Config::new("conformance", 1, []);
         config.pre_vote = setup.pre_vote;
         (config.fetch_timeout, config.request_timeout) = (LEADER_TIMEOUT, LEADER_TIMEOUT / 600);
@@ -214,8 +213,7 @@ enum Caller {
 }
 
 struct World {
-    #[cfg_attr(not(feature = "flaws"), expect(dead_code, reason = "without flaws the rules are constants"))]
-    rules: Rules,
+    rules: QuorumRules,
     is_dynamic: bool,
     config: Config,
     seed: u64,
@@ -283,11 +281,7 @@ impl World {
         let (config, disk) = (self.config_of(member), self.node(member)?.disk.clone());
         self.lab.start(member);
         let seed = self.seed ^ u64::from(member.0) << 8 ^ u64::from(self.lab.incarnation(member)) << 16;
-        #[cfg(feature = "flaws")]
-        let opened =
-            Replica::open_with_rules(self.rules, config, disk, Digest(0), seed, self.lab.time_of(member));
-        #[cfg(not(feature = "flaws"))]
-        let opened = Replica::open(config, disk, Digest(0), seed, self.lab.time_of(member));
+        let opened = Replica::open_under(self.rules, config, disk, Digest(0), seed, self.lab.time_of(member));
         self.node(member)?.replica = Some(opened.map_err(broken)?);
         self.carry_out(member)
     }

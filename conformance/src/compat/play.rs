@@ -24,7 +24,7 @@ pub fn play_caught(
     mut builder: Box<dyn Builder>,
     seed: u64,
 ) -> (Played, Option<Box<dyn Builder>>) {
-    match suite::suite::try_play(&scenario.current(), &mut AsCurrent(builder.as_mut()), seed) {
+    match suite::suite::try_play(|| play(scenario, builder.as_mut(), seed)) {
         Ok(played) => (played, Some(builder)),
         Err(panicked) => (*panicked, None),
     }

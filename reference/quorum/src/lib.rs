@@ -108,6 +108,8 @@
 //!   another library.
 //! - ApiVersions and DescribeQuorum, so Kafka's tools can read a member's files but cannot talk to it.
 
+#[cfg(feature = "flaws")]
+mod compat;
 mod config;
 #[cfg(feature = "member")]
 pub mod kafka;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::batch::{self, BatchBuilder};
 use highwater_core::quorum::{
-    self, ChangeError, Membership, Quorum, ReplicaKey, Request, Rules, SnapshotId, VoterChange, reconfig,
+    self, ChangeError, Membership, Quorum, QuorumRules, ReplicaKey, Request, SnapshotId, VoterChange,
 };
 use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, Token, Uuid};
 use highwater_log::disk::Disk;
@@ -122,36 +122,8 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     ///
     /// # Errors
     /// As [`Replica::open`].
-    #[cfg(feature = "flaws")]
-    pub fn open_flawed(
-        rules: Rules,
-        config: Config,
-        disk: D,
-        blank: S,
-        seed: u64,
-        now: Instant,
-    ) -> Result<Self, OpenError> {
-        Self::open_under((rules, reconfig::Rules::default()), config, disk, blank, seed, now)
-    }
-
-    /// Like [`Replica::open_flawed`], with the rules for voter changes too.
-    ///
-    /// # Errors
-    /// As [`Replica::open`].
-    #[cfg(feature = "flaws")]
-    pub fn open_with_rules(
-        rules: (Rules, reconfig::Rules),
-        config: Config,
-        disk: D,
-        blank: S,
-        seed: u64,
-        now: Instant,
-    ) -> Result<Self, OpenError> {
-        Self::open_under(rules, config, disk, blank, seed, now)
-    }
-
-    fn open_under(
-        (rules, reconfig_rules): (Rules, reconfig::Rules),
+    pub fn open_under(
+        rules: QuorumRules,
         config: Config,
         disk: D,
         blank: S,
@@ -177,11 +149,10 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         let view = log.view().clone();
         let core = config.of_core(directory_id);
         let mut membership = Membership::default();
-        membership.rules = reconfig_rules;
         membership.history = voter_history(&disk, &log, latest)?;
         membership.contacts =
             config.voters.iter().map(|voter| voter.id).filter(|id| *id != config.id).collect();
-        let core = Quorum::open_with(core, membership, rules, election, view, latest, rng, now)
+        let core = Quorum::open_under(core, membership, rules, election, view, latest, rng, now)
             .map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
         let mut replica = Self {
             log: QuorumLog::new(settings, disk, core, log),

@@ -14,8 +14,7 @@ use highwater_net::bind;
 use highwater_node::message::Input;
 use highwater_node::{Node, NodeConfig, Rules};
 use highwater_quorum::kafka;
-use highwater_wire::messages::FetchRequest;
-use highwater_wire::{Message, Str};
+use highwater_wire::Str;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -27,7 +26,7 @@ use crate::controllers::Controllers;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
-use crate::translate::{FETCH_OF_KAFKA_3, SenderInfo};
+use crate::translate::SenderInfo;
 use crate::zookeeper::{self, Dependencies, Routes};
 use crate::{directories, metrics, voters};
 
@@ -421,10 +420,6 @@ async fn open_node(
             snapshot_bytes_max: i32::try_from(node_config.quorum_snapshot_chunk_bytes).unwrap_or(i32::MAX),
         },
         node: node_config.node_id,
-        fetch_version: match config.zookeeper {
-            Some(_) => FETCH_OF_KAFKA_3,
-            None => *FetchRequest::VERSIONS.end(),
-        },
         timeout_ms: i32::try_from(node_config.controller_request_timeout.as_millis()).unwrap_or(i32::MAX),
     };
     let (inter_broker, setup) =

@@ -2,7 +2,7 @@
 //!
 //! Stale and duplicated messages make their state graphs infinite, so the guided search explores them until
 //! it stops finding new classes. The model's transitions are classified by the same code as a target's, and
-//! every one must pass the step judge.
+//! every one must pass the checks of single steps.
 
 mod kraft;
 mod network;

@@ -25,8 +25,7 @@ const SHOWN: usize = 6;
 /// The rules that the cores run under.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Cores {
-    quorum: highwater_core::quorum::Rules,
-    reconfig: highwater_core::quorum::reconfig::Rules,
+    quorum: highwater_core::quorum::QuorumRules,
     partition: highwater_core::partition::Rules,
     controller: highwater_core::controller::Rules,
     zab: highwater_core::zab::Rules,
@@ -38,8 +37,7 @@ impl Cores {
     pub(super) fn with_flaw(id: &str) -> Self {
         use super::flawed;
         Self {
-            quorum: flawed(highwater_core::quorum::FLAWS, id),
-            reconfig: flawed(highwater_core::quorum::reconfig::FLAWS, id),
+            quorum: flawed(highwater_core::quorum::QUORUM_FLAWS, id),
             partition: flawed(highwater_core::partition::FLAWS, id),
             controller: flawed(highwater_core::controller::FLAWS, id),
             zab: flawed(highwater_core::zab::FLAWS, id),
@@ -50,7 +48,7 @@ impl Cores {
     pub(super) fn fuzz(&self, core: &str, seed: u64) -> Option<Result<(), String>> {
         let run = |random: &mut FuzzRng| match core {
             "quorum" => Some(quorum::run(self.quorum, random)),
-            "voters" => Some(voters::run(*self, random)),
+            "voters" => Some(voters::run(self.quorum, random)),
             "partition" => Some(partition::run(self.partition, random)),
             "controller" => Some(controller::run(self.controller, random)),
             "zab" => Some(zab::run(self.zab, random)),

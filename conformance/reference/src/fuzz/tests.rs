@@ -10,10 +10,11 @@ use highwater_conformance_suite::suite::{Options, Silent};
 
 #[test]
 fn cores_pass_and_each_of_their_flaws_is_found() {
+    let quorum = || quorum::QUORUM_FLAWS.iter().map(|flaw| flaw.id);
     let flaws = [
-        ("quorum", quorum::FLAWS.iter().map(|flaw| flaw.id).collect::<Vec<_>>()),
+        ("quorum", quorum().filter(|id| *id < "F01").collect::<Vec<_>>()),
         // The later flaws are about snapshots and pre-votes, not about who votes.
-        ("voters", quorum::reconfig::FLAWS.iter().map(|flaw| flaw.id).filter(|id| *id < "F18").collect()),
+        ("voters", quorum().filter(|id| ("F01".."F18").contains(id)).collect()),
         ("partition", partition::FLAWS.iter().map(|flaw| flaw.id).collect()),
         ("controller", controller::FLAWS.iter().map(|flaw| flaw.id).collect()),
         ("zab", zab::FLAWS.iter().map(|flaw| flaw.id).collect()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::{ClusterAct, EnsembleAct, EnvironmentAct, LiveAct, ReportedLeadership, VoterAct};
 use crate::scenario::{Member, Value};
@@ -29,6 +29,18 @@ pub enum Message {
     Request(Request),
     /// From the adapter, on its standard output.
     Answer(Response),
+}
+
+/// The JSON schema of [`Message`], with aliases for the definitions that only earlier releases had.
+pub fn schema() -> schemars::Schema {
+    let mut schema = schemars::schema_for!(Message);
+    let definitions = schema.get_mut("$defs").expect("the schema has definitions");
+    let acts = definitions["Request"]["anyOf"].as_array().map_or(0, Vec::len);
+    let acts = Vec::from_iter((0..acts).map(|act| json!({ "$ref": format!("#/$defs/Request/anyOf/{act}") })));
+    definitions["Act"] = json!({ "deprecated": true, "anyOf": acts });
+    definitions["AnyOutcome"] = json!({ "deprecated": true, "$ref": "#/$defs/Outcome" });
+    definitions["Extension"] = json!({ "deprecated": true, "$ref": "#/$defs/Capability" });
+    schema
 }
 
 /// A line on the adapter's standard input.

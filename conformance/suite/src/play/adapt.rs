@@ -1,6 +1,6 @@
 //! Extra work that steps do on a target with a non-textbook [`Design`](crate::targets::design::Design).
 //!
-//! It all consists of ordinary acts, which the invariants and the step judge check like any others.
+//! It all consists of ordinary acts, which are checked like any others.
 
 use std::collections::BTreeSet;
 

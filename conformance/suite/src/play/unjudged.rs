@@ -4,7 +4,7 @@ use super::{Played, Player, open};
 use crate::scenario::Scenario;
 use crate::targets::Builder;
 
-/// Plays a quorum scenario with the step judge off. Invariants still end the run.
+/// Plays a quorum scenario without the checks of single steps. Invariants still end the run.
 pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
     match open(scenario, builder, seed) {
         Err(verdict) => Played::new(verdict, Vec::new()),

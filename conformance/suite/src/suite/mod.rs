@@ -163,12 +163,12 @@ impl Shared<'_> {
             let Some(item) = self.items.get(place) else { return };
             let began = Instant::now();
             let played = match builder.take().unwrap_or_else(|| self.target.builder()) {
-                Ok(usable) => {
+                Ok(mut usable) => {
                     let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
                     let how = if is_built_in { play::play_case } else { play };
-                    let (played, kept) = caught(how, &item.scenario, usable, self.options.seed);
-                    builder = kept.map(Ok);
-                    played
+                    let played = try_play(|| how(&item.scenario, usable.as_mut(), self.options.seed));
+                    builder = played.is_ok().then_some(Ok(usable));
+                    played.unwrap_or_else(|panicked| *panicked)
                 }
                 Err(because) => Played::new(play::Verdict::Inconclusive { because }, Vec::new()),
             };
@@ -274,32 +274,22 @@ fn passed_over(played: &Played) -> Option<String> {
 /// panics inside steps.
 pub fn play_caught(
     scenario: &Scenario,
-    builder: Box<dyn Builder>,
-    seed: u64,
-) -> (Played, Option<Box<dyn Builder>>) {
-    caught(play, scenario, builder, seed)
-}
-
-/// Plays a scenario.
-///
-/// # Errors
-/// The failure, if the builder panicked outside a step. It must not be used again.
-pub fn try_play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Played, Box<Played>> {
-    catch_unwind(AssertUnwindSafe(|| play(scenario, builder, seed)))
-        .map_err(|panic| Box::new(panicked(panic.as_ref())))
-}
-
-fn caught(
-    play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
-    scenario: &Scenario,
     mut builder: Box<dyn Builder>,
     seed: u64,
 ) -> (Played, Option<Box<dyn Builder>>) {
-    let played = catch_unwind(AssertUnwindSafe(|| play(scenario, builder.as_mut(), seed)));
-    match played {
+    match try_play(|| play(scenario, builder.as_mut(), seed)) {
         Ok(played) => (played, Some(builder)),
-        Err(panic) => (panicked(panic.as_ref()), None),
+        Err(panicked) => (*panicked, None),
     }
+}
+
+/// Calls `play`. Public only for `highwater-conformance`, whose builders have another type.
+///
+/// # Errors
+/// The failure, if the builder panicked outside a step. It must not be used again.
+#[doc(hidden)]
+pub fn try_play(play: impl FnOnce() -> Played) -> Result<Played, Box<Played>> {
+    catch_unwind(AssertUnwindSafe(play)).map_err(|panic| Box::new(panicked(panic.as_ref())))
 }
 
 fn panicked(panic: &(dyn std::any::Any + Send)) -> Played {

@@ -1,6 +1,6 @@
 //! A core's rules: constants in the shipped build, and switches with the `flaws` feature.
 
-/// Declares a `Rules` type with one method per rule. The method returns the correct value, or, with the
+/// Declares a type with one method per rule. The method returns the correct value, or, with the
 /// `flaws` feature, the value of a public field.
 ///
 /// A core calls `self.rules.name()` and never checks which flaw is on. Cores in other crates use this macro
@@ -8,25 +8,25 @@
 #[doc(hidden)]
 #[macro_export]
 macro_rules! rules {
-    ($(#[$meta:meta])* pub struct Rules { $($(#[$doc:meta])* $name:ident: $kind:ty = $correct:expr,)* }) => {
+    ($(#[$meta:meta])* pub struct $rules:ident { $($(#[$doc:meta])* $name:ident: $kind:ty = $correct:expr,)* }) => {
         $(#[$meta])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[cfg(feature = "flaws")]
-        pub struct Rules { $($(#[$doc])* pub $name: $kind,)* }
+        pub struct $rules { $($(#[$doc])* pub $name: $kind,)* }
 
         $(#[$meta])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
         #[cfg(not(feature = "flaws"))]
-        pub struct Rules(());
+        pub struct $rules(());
 
         #[cfg(feature = "flaws")]
-        impl Default for Rules {
+        impl Default for $rules {
             fn default() -> Self {
                 Self { $($name: $correct,)* }
             }
         }
 
-        impl Rules {
+        impl $rules {
             $(
                 $(#[$doc])*
                 #[inline(always)]

@@ -209,7 +209,7 @@ pub(crate) struct Call<'a> {
 
 impl<'a> Call<'a> {
     /// Decodes the body for a handler that decides how it is answered.
-    fn begin<R: ApiRequest, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
+    fn begin<R: ApiRequest, F>(self, body: Bytes, handler: impl FnOnce(Self, R) -> F) -> Handler<'a>
     where
         F: Future<Output = Handled<ResponseAction>> + Send + 'a,
     {

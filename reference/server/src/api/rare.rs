@@ -15,10 +15,10 @@ use highwater_wire::{ApiKey, ApiRequest};
 
 use super::{
     Call, Client, Context, Handler, ListenerKind, ResponseAction, api_versions, assign_replicas_to_dirs,
-    decode, delete_groups, delete_records, describe_cluster, describe_configs, describe_groups,
-    describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions, envelope,
-    find_coordinator, forwarded, init_producer_id, leave_group, list_groups, list_partition_reassignments,
-    offset_delete, raft_voters, zookeeper,
+    delete_groups, delete_records, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
+    describe_producers, describe_quorum, describe_topic_partitions, envelope, find_coordinator, forwarded,
+    init_producer_id, leave_group, list_groups, list_partition_reassignments, offset_delete, raft_voters,
+    zookeeper,
 };
 use crate::peer::serve;
 
@@ -89,7 +89,7 @@ fn begin<'a>(
     }
 }
 
-/// Decodes the body for a handler that may wait long, so that the connection keeps reading.
+/// Begins a handler that may wait long, so that the connection keeps reading.
 #[cfg_attr(not(debug_assertions), inline)]
 fn later<'a, R: ApiRequest, F>(
     call: Call<'a>,
@@ -99,9 +99,8 @@ fn later<'a, R: ApiRequest, F>(
 where
     F: Future<Output = R::Response> + Send + 'static,
 {
-    let response =
-        decode(call.header, body).map(|request| handler(call.context.clone(), call.client.kind, request));
-    Box::pin(std::future::ready(
-        response.and_then(|response| call.defer::<R>(async move { Ok(response.await) })),
-    ))
+    call.begin(body, |call, request| {
+        let response = handler(call.context.clone(), call.client.kind, request);
+        std::future::ready(call.defer::<R>(async move { Ok(response.await) }))
+    })
 }

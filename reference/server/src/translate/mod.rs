@@ -51,8 +51,6 @@ pub(crate) struct SenderInfo {
     pub(crate) node: NodeId,
     /// The timeout for client requests forwarded to the controller, in milliseconds.
     pub(crate) timeout_ms: i32,
-    /// The Fetch version that followers use.
-    pub(crate) fetch_version: i16,
 }
 
 /// Returns an error with this message.
@@ -69,9 +67,7 @@ pub(crate) fn encode(
     let asking = RequestEncoder { sender_info, correlation };
     match request {
         PeerRequest::Quorum(request) => kafka::encode(request, &sender_info.quorum, correlation),
-        PeerRequest::Fetch(fetch) => {
-            asking.frame_in(sender_info.fetch_version, &fetch::replica(fetch, sender_info.node, sender_info))
-        }
+        PeerRequest::Fetch(fetch) => asking.frame(&fetch::replica(fetch, sender_info.node, sender_info)),
         PeerRequest::Controller(request) => encode_for_controller(request, &asking),
     }
 }
@@ -170,19 +166,11 @@ struct RequestEncoder<'a> {
 impl RequestEncoder<'_> {
     /// Encodes a request in its newest version.
     fn frame<R: ApiRequest>(&self, request: &R) -> Result<Frame, Untranslatable> {
-        self.frame_in(*R::VERSIONS.end(), request)
-    }
-
-    fn frame_in<R: ApiRequest>(&self, version: i16, request: &R) -> Result<Frame, Untranslatable> {
         let name = self.sender_info.quorum.name.clone();
-        Frame::request(request, version, self.correlation, Some(name))
+        Frame::request(request, *R::VERSIONS.end(), self.correlation, Some(name))
             .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
     }
 }
-
-/// The newest Fetch version of Kafka 3.9, whose brokers may be in a cluster on ZooKeeper. The next version's
-/// responses have the same format.
-pub(crate) const FETCH_OF_KAFKA_3: i16 = 17;
 
 /// Decodes the response to an `R` in its newest version.
 fn answer<R: ApiRequest>(frame: Bytes) -> Result<R::Response, Untranslatable> {

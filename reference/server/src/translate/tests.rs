@@ -40,7 +40,6 @@ fn sender_info() -> SenderInfo {
         },
         node: NodeId(4),
         timeout_ms: 30_000,
-        fetch_version: *wire::FetchRequest::VERSIONS.end(),
     }
 }
 

@@ -6,7 +6,8 @@ mod replication;
 
 use highwater_conformance_suite::checks::Observation;
 use highwater_core::quorum::{
-    Config, Effect, ElectionState, Input, OpenError, Quorum, ReplicaKey, Request, Rules, SnapshotId, Timer,
+    Config, Effect, ElectionState, Input, Membership, OpenError, Quorum, QuorumRules, ReplicaKey, Request,
+    SnapshotId, Timer,
 };
 use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 
@@ -32,7 +33,7 @@ enum Step {
 
 struct Run<'a> {
     random: &'a mut FuzzRng,
-    rules: Rules,
+    rules: QuorumRules,
     core: Quorum,
     model: Model,
     effects: Vec<Effect>,
@@ -44,7 +45,7 @@ pub(super) fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
 }
 
-pub(super) fn run(rules: Rules, random: &mut FuzzRng) -> CheckResult {
+pub(super) fn run(rules: QuorumRules, random: &mut FuzzRng) -> CheckResult {
     let count = random.pick(&[1, 2, 3, 3, 3, 4, 4, 5]);
     let own = key(random.between(1, count.into()) as i32);
     let me = match random.below(10) {
@@ -127,16 +128,25 @@ pub(super) fn started(opened: Result<Quorum, OpenError>) -> CheckResult<Quorum> 
 
 fn open(
     config: &Config,
-    rules: Rules,
+    rules: QuorumRules,
     saved: ElectionState,
     log: &LogView,
     snapshot: Option<SnapshotId>,
     now: Instant,
 ) -> CheckResult<Quorum> {
-    started(Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now))
+    started(Quorum::open_under(
+        config.clone(),
+        Membership::default(),
+        rules,
+        saved,
+        log.clone(),
+        snapshot,
+        Rng::new(now.0),
+        now,
+    ))
 }
 
-fn refuses_bad_starts(config: &Config, rules: Rules, random: &mut FuzzRng) -> CheckResult {
+fn refuses_bad_starts(config: &Config, rules: QuorumRules, random: &mut FuzzRng) -> CheckResult {
     let (mut config, mut saved) = (Config { me: key(1), ..config.clone() }, ElectionState::default());
     let (mut log, mut snapshot) = (LogView::default(), None);
     config.voters = vec![key(1), key(2)];
@@ -159,7 +169,16 @@ fn refuses_bad_starts(config: &Config, rules: Rules, random: &mut FuzzRng) -> Ch
             snapshot = random.pick(&[None, Some(SnapshotId { end: 1, epoch: 0 })]);
         }
     }
-    let opened = Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(0), Instant(0));
+    let opened = Quorum::open_under(
+        config.clone(),
+        Membership::default(),
+        rules,
+        saved,
+        log.clone(),
+        snapshot,
+        Rng::new(0),
+        Instant(0),
+    );
     Start {
         node: &format_args!("a node with {saved:?}, {log:?} and the voters {:?}", config.voters),
         is_damaged: true,

@@ -10,12 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
-    Config, Effect, ElectionState, Input, Membership, Quorum, ReplicaKey, Request, RoleName, SnapshotId,
+    Config, Effect, ElectionState, Input, Membership, Quorum, QuorumRules, ReplicaKey, Request, RoleName,
+    SnapshotId,
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::quorum::{NODE, key, started};
-use super::{CheckResult, Cores, FuzzRng, Wait, ms};
+use super::{CheckResult, FuzzRng, Wait, ms};
 use crate::checks::kraft::names;
 use crate::checks::kraft::vote::ElectionSaved;
 use crate::checks::kraft::voters::{OpeningRecords, ReceivedVoters, set_below};
@@ -48,7 +49,7 @@ struct LeaderState {
 
 struct Run<'a> {
     random: &'a mut FuzzRng,
-    cores: Cores,
+    rules: QuorumRules,
     config: Config,
     /// Its history covers the whole log, and starts with the voter set of the last installed snapshot.
     membership: Membership,
@@ -68,12 +69,11 @@ struct Run<'a> {
     sent: Vec<(NodeId, Request)>,
 }
 
-pub(super) fn run(cores: Cores, random: &mut FuzzRng) -> CheckResult {
+pub(super) fn run(rules: QuorumRules, random: &mut FuzzRng) -> CheckResult {
     let me = key(random.between(1, NODES.into()) as i32);
     let first: Vec<ReplicaKey> = (1..=random.between(1, 4) as i32).map(key).collect();
     let mut config = Config::new(me, Vec::new());
     let mut membership = Membership::default();
-    membership.rules = cores.reconfig;
     membership.never_votes = random.one_in(10);
     match random.below(5) {
         0 | 1 => {
@@ -91,10 +91,10 @@ pub(super) fn run(cores: Cores, random: &mut FuzzRng) -> CheckResult {
     (config.election_timeout, config.election_backoff_max, config.retry_backoff) = (ms(400), ms(200), ms(50));
     (config.request_timeout, config.fetch_timeout) = (ms(300), ms(2_000));
     let (saved, now) = (ElectionState::default(), Instant(0));
-    let core = open(cores, &config, membership.clone(), saved, LogView::default(), None, now)?;
+    let core = open(rules, &config, membership.clone(), saved, LogView::default(), None, now)?;
     let mut run = Run {
         random,
-        cores,
+        rules,
         config,
         membership,
         role: core.role(),
@@ -116,7 +116,7 @@ pub(super) fn run(cores: Cores, random: &mut FuzzRng) -> CheckResult {
 }
 
 fn open(
-    cores: Cores,
+    rules: QuorumRules,
     config: &Config,
     membership: Membership,
     saved: ElectionState,
@@ -124,16 +124,7 @@ fn open(
     snapshot: Option<SnapshotId>,
     now: Instant,
 ) -> CheckResult<Quorum> {
-    started(Quorum::open_with(
-        config.clone(),
-        membership,
-        cores.quorum,
-        saved,
-        log,
-        snapshot,
-        Rng::new(now.0),
-        now,
-    ))
+    started(Quorum::open_under(config.clone(), membership, rules, saved, log, snapshot, Rng::new(now.0), now))
 }
 
 impl Run<'_> {
@@ -189,7 +180,7 @@ impl Run<'_> {
         self.membership.history.retain(|(offset, _)| (covered..log.end()).contains(offset));
         self.membership.history.splice(..0, first);
         self.core =
-            open(self.cores, &self.config, self.membership.clone(), self.saved, log, snapshot, self.now)?;
+            open(self.rules, &self.config, self.membership.clone(), self.saved, log, snapshot, self.now)?;
         (self.role, self.committed) = (self.core.role(), covered);
         self.sent.clear();
         self.granted.1.clear();

@@ -95,7 +95,7 @@ struct Node {
     flushed: Option<Rc<NodeState>>,
 }
 
-/// The step judge for one run.
+/// Checks each step of one run.
 #[derive(Default)]
 pub(crate) struct StepJudge {
     can: BTreeSet<Capability>,

@@ -49,16 +49,15 @@ impl Quorum {
         if request.contradicts_itself() {
             return Some(QuorumError::InvalidRequest);
         }
-        let reconfig_rules = self.reconfig_rules();
-        let identity = self.rules().identity();
-        let anyone = self.rules().candidates() == Candidates::Anyone;
+        let rules = self.rules();
+        let identity = rules.identity();
+        let anyone = rules.candidates() == Candidates::Anyone;
         let may_stand = match self.is_dynamic() {
             // `kraft/voters/6`
             true => {
                 request.candidate.id != self.me().id
-                    && (reconfig_rules.votes_for_outsiders()
-                        || self.voters().key(request.candidate.id).is_some())
-                    && (reconfig_rules.observers_vote() || self.is_voter())
+                    && (rules.votes_for_outsiders() || self.voters().key(request.candidate.id).is_some())
+                    && (rules.observers_vote() || self.is_voter())
             }
             false => anyone || self.voters().index_of(request.candidate, identity).is_some(),
         };
@@ -67,9 +66,7 @@ impl Quorum {
         }
         // A blank disk must not stand in for the lost one of a static voter.
         let is_mistaken = self.voters().count() == 0 && request.voter != self.me();
-        if (is_mistaken || !is_same(request.voter, self.me(), identity))
-            && reconfig_rules.directory_in_votes()
-        {
+        if (is_mistaken || !is_same(request.voter, self.me(), identity)) && rules.directory_in_votes() {
             return Some(QuorumError::InvalidVoterKey);
         }
         (request.epoch < self.epoch).then_some(QuorumError::FencedLeaderEpoch)
@@ -78,7 +75,7 @@ impl Quorum {
     /// Whether to grant a vote or pre-vote to this candidate in the current epoch.
     fn grants(&self, request: &VoteRequest) -> bool {
         let free = if request.pre_vote { self.would_vote(request) } else { self.may_vote(request.candidate) };
-        if request.pre_vote && !self.reconfig_rules().pre_vote_log_check() {
+        if request.pre_vote && !self.rules().pre_vote_log_check() {
             return free;
         }
         let mine = self.log_tail();
@@ -92,7 +89,7 @@ impl Quorum {
 
     /// The last epoch and the end offset, by which votes compare logs.
     fn log_tail(&self) -> (Epoch, Offset) {
-        let is_known = self.reconfig_rules().snapshot_epoch() || self.log.start() < self.log.end();
+        let is_known = self.rules().snapshot_epoch() || self.log.start() < self.log.end();
         (if is_known { self.log.last_epoch() } else { self.log.last_epoch().min(0) }, self.log.end())
     }
 
@@ -119,9 +116,9 @@ impl Quorum {
             Role::Follower(follower) => {
                 !follower.heard
                     || follower.leader == request.candidate.id
-                    || !self.reconfig_rules().follower_rejects_pre_vote()
+                    || !self.rules().follower_rejects_pre_vote()
             }
-            Role::Leader(_) => !self.reconfig_rules().leader_rejects_pre_vote(),
+            Role::Leader(_) => !self.rules().leader_rejects_pre_vote(),
             Role::Observer(_) => false,
             Role::Unattached(_)
             | Role::Voted(_)
@@ -226,7 +223,7 @@ impl Quorum {
         if !self.may_campaign() {
             return self.ask_around(now);
         }
-        if !self.config().pre_vote || !self.reconfig_rules().pre_vote() {
+        if !self.config().pre_vote || !self.rules().pre_vote() {
             return self.campaign(now);
         }
         // Start flushing now, so that there is less to wait for when the responses arrive.
@@ -247,7 +244,7 @@ impl Quorum {
             Role::Observer(_) => return,
             Role::Leader(_) => return,
         };
-        prospective.voted = prospective.voted.filter(|_| self.reconfig_rules().pre_vote_keeps_vote());
+        prospective.voted = prospective.voted.filter(|_| self.rules().pre_vote_keeps_vote());
         let ballots = prospective.ballots;
         self.become_role(Role::Prospective(prospective));
         self.request_votes();
@@ -286,7 +283,7 @@ impl Quorum {
             Role::Leader(_) => return,
         };
         if let Role::Prospective(prospective) = &self.role
-            && !self.reconfig_rules().pre_vote_is_no_vote()
+            && !self.rules().pre_vote_is_no_vote()
         {
             candidate.ballots = prospective.ballots;
         }
@@ -390,7 +387,7 @@ impl Quorum {
 
     /// Returns the number of votes that count and the number needed.
     fn tally(&self, ballots: Ballots) -> (usize, usize) {
-        if !self.reconfig_rules().elect_by_latest_set()
+        if !self.rules().elect_by_latest_set()
             && let Some(old) = self.last_set_below(self.committed_end())
         {
             let granting = self.voter_ids(ballots.granted);
@@ -398,7 +395,7 @@ impl Quorum {
         }
         let voters = self.voters();
         let needed = if self.rules().election_majority() { voters.majority() } else { voters.count() / 2 };
-        let own = !self.reconfig_rules().removed_candidate_not_counted() && !self.is_voter();
+        let own = !self.rules().removed_candidate_not_counted() && !self.is_voter();
         (ballots.granted.count() + usize::from(own), needed)
     }
 

@@ -241,7 +241,7 @@ impl Quorum {
             return false;
         }
         self.log.truncate_to(end);
-        if self.reconfig_rules().truncation_reverts_voters() {
+        if self.rules().truncation_reverts_voters() {
             self.forget_voters_from(end);
         }
         self.flushing = None;
@@ -433,7 +433,7 @@ impl Quorum {
             self.pull_of().is_some_and(|(_, pull)| pull.in_flight == InFlightRequest::Durability(snapshot));
         if was_fetched {
             self.snapshot = Some(snapshot);
-            if self.reconfig_rules().install_discards_log() || self.log.end() <= snapshot.end {
+            if self.rules().install_discards_log() || self.log.end() <= snapshot.end {
                 self.log = LogView::empty_from(snapshot.end, snapshot.epoch);
                 self.flushing = None;
                 self.effects.push_back(Effect::RestartFromSnapshot(snapshot));
@@ -445,8 +445,7 @@ impl Quorum {
         let is_own = snapshot.end <= self.committed_end() && self.log.holds(snapshot.end, snapshot.epoch);
         if is_own && self.snapshot.is_none_or(|known| known.end < snapshot.end) {
             let whole_log = SnapshotId { end: self.log.end(), epoch: self.log.last_epoch() };
-            self.snapshot =
-                Some(if self.reconfig_rules().snapshot_committed() { snapshot } else { whole_log });
+            self.snapshot = Some(if self.rules().snapshot_committed() { snapshot } else { whole_log });
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::role::{Ballots, Role};
 use super::{
     CommitGate, ElectionState, FetchCorrelation, FetchCount, FollowerHighWatermark, Identity, LeaderFlush,
-    LogCheck, Quorum, Request, RestartRole, Rules, VoteMemory,
+    LogCheck, Quorum, QuorumRules, Request, RestartRole, VoteMemory,
 };
 use crate::{Offset, invariant};
 
@@ -17,7 +17,7 @@ pub(super) struct Before {
     observes: bool,
 }
 
-impl Rules {
+impl QuorumRules {
     /// Whether every leader has the records below every high watermark. If not, a correct leader may have to
     /// truncate them, and a follower lets it, so that the flaw's damage shows.
     pub(super) fn leaders_have_committed_records(&self) -> bool {
@@ -64,8 +64,7 @@ impl Quorum {
         let (rules, was, is) = (self.rules(), before.election, self.election());
         invariant!(is.epoch >= was.epoch, "kraft/epoch/1", "the epoch went back from {was:?} to {is:?}");
         if is.epoch == was.epoch {
-            let forgets =
-                rules.vote_memory() != VoteMemory::WholeEpoch || !self.reconfig_rules().pre_vote_keeps_vote();
+            let forgets = rules.vote_memory() != VoteMemory::WholeEpoch || !rules.pre_vote_keeps_vote();
             invariant!(
                 was.voted.is_none() || is.voted == was.voted || forgets,
                 "kraft/vote/1",
@@ -121,9 +120,7 @@ impl Quorum {
         );
         invariant!(start <= snapshot, "kraft/snapshot/2", "no snapshot holds offsets {snapshot} to {start}");
         invariant!(
-            snapshot <= high_watermark
-                || !self.reconfig_rules().snapshot_committed()
-                || !rules.high_watermark_max(),
+            snapshot <= high_watermark || !self.rules().snapshot_committed() || !rules.high_watermark_max(),
             "kraft/snapshot/2",
             "the snapshot ends at {snapshot}, above the high watermark {high_watermark}"
         );
@@ -157,11 +154,9 @@ impl Quorum {
 
     /// Runs when a candidate becomes the leader.
     pub(super) fn assert_elected(&self, ballots: Ballots) {
-        let (granted, voters, reconfig) =
-            (ballots.granted.count(), self.voters().count(), self.reconfig_rules());
-        let counts_right = self.rules().election_majority()
-            && reconfig.elect_by_latest_set()
-            && reconfig.removed_candidate_not_counted();
+        let (granted, voters, rules) = (ballots.granted.count(), self.voters().count(), self.rules());
+        let counts_right =
+            rules.election_majority() && rules.elect_by_latest_set() && rules.removed_candidate_not_counted();
         invariant!(granted * 2 > voters || !counts_right, "kraft/vote/5", "elected by {granted} of {voters}");
     }
 
@@ -193,7 +188,7 @@ mod tests {
         let me = ReplicaKey { id: NodeId(1), directory: Uuid(1) };
         let (config, saved) = (Config::timeless(me, [me].into()), ElectionState::default());
         let opened =
-            Quorum::open(config, Rules::default(), saved, LogView::default(), None, Rng::new(1), NOW);
+            Quorum::open(config, Default::default(), saved, LogView::default(), None, Rng::new(1), NOW);
         let mut quorum = opened.expect("a blank disk");
         quorum.expire(NOW, Timer::Election);
         quorum.append(NOW, 1, 2).expect("it leads");

@@ -118,14 +118,11 @@ impl Quorum {
 
     /// The voter that a replica's fetch counts for.
     fn fetches_as(&self, replica: ReplicaKey) -> Option<usize> {
-        let identity = if self.reconfig_rules().directory_in_fetches() {
-            self.rules().identity()
-        } else {
-            Identity::IdOnly
-        };
+        let identity =
+            if self.rules().directory_in_fetches() { self.rules().identity() } else { Identity::IdOnly };
         match (self.voters().index_of(replica, identity), &self.role) {
             // F08: it stands in for the voter that is furthest behind.
-            (None, Role::Leader(leader)) if !self.reconfig_rules().observers_not_counted() => {
+            (None, Role::Leader(leader)) if !self.rules().observers_not_counted() => {
                 let others = (0..leader.reached.len()).filter(|&voter| Some(voter) != self.own());
                 others.min_by_key(|&voter| leader.reached[voter])
             }
@@ -135,7 +132,7 @@ impl Quorum {
 
     fn position(&self, offset: Offset, last_epoch: Epoch) -> Position {
         let log = &self.log;
-        if !self.reconfig_rules().log_start_validated() && offset == log.start() {
+        if !self.rules().log_start_validated() && offset == log.start() {
             return Position::Valid;
         }
         if !self.rules().divergence_check() || log.holds(offset, last_epoch) {
@@ -265,7 +262,7 @@ impl Quorum {
             if self.rules().leader_flush() == LeaderFlush::Never { end } else { self.log.flushed() };
         let (voters, own) = (self.voters(), self.own());
         let needed = if self.rules().commit_majority() { voters.majority() } else { voters.count() / 2 };
-        let counts_itself = !self.reconfig_rules().removed_leader_not_counted() && own.is_none();
+        let counts_itself = !self.rules().removed_leader_not_counted() && own.is_none();
         let offset = voters.reached_by(needed - usize::from(counts_itself), |voter| {
             if Some(voter) == own { counted } else { leader.reached[voter].min(end) }
         });

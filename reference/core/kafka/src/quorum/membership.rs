@@ -10,7 +10,7 @@ use core::fmt;
 
 use super::role::{ElectionTimer, Follower, Observer, Role};
 use super::voters::{VOTERS_MAX, VoterSet, Voters};
-use super::{Candidates, Effect, OpenError, Quorum, ReplicaKey, Request, reconfig};
+use super::{Candidates, Effect, OpenError, Quorum, QuorumRules, ReplicaKey, Request};
 use crate::batch::Voter;
 use crate::{Extent, Instant, NodeId, Offset, Uuid};
 
@@ -29,9 +29,9 @@ pub struct Membership {
     /// Whether a static quorum may have been upgraded while this node was away, in which case its voters can
     /// name a leader that it does not know.
     pub may_be_upgraded: bool,
-    /// The rules for voter changes, snapshots and pre-vote. Without the `flaws` feature they are always the
-    /// correct ones.
-    pub rules: reconfig::Rules,
+    /// Only for [`Quorum::open_with`]: the rules that its argument lacks.
+    #[doc(hidden)]
+    pub rules: QuorumRules,
 }
 
 /// A change to the voter set.
@@ -124,17 +124,13 @@ impl Quorum {
 
     /// The last VotersRecord below `end`, which a snapshot ending there must contain (`kraft/voters/7`).
     pub fn voters_below(&self, end: Offset) -> Option<&[Voter]> {
-        let end = if self.reconfig_rules().snapshot_voters_at_end() { end } else { Offset::MAX };
-        self.last_set_below(end).filter(|_| self.reconfig_rules().snapshot_has_voters())
+        let end = if self.rules().snapshot_voters_at_end() { end } else { Offset::MAX };
+        self.last_set_below(end).filter(|_| self.rules().snapshot_has_voters())
     }
 
     pub(super) fn last_set_below(&self, end: Offset) -> Option<&[Voter]> {
         let mut sets = self.membership().history.iter().rev();
         sets.find(|(offset, _)| *offset < end).map(|(_, voters)| &voters[..])
-    }
-
-    pub(super) fn reconfig_rules(&self) -> reconfig::Rules {
-        self.membership().rules
     }
 
     /// Whether the voters come from the log, in which case this node's view of them may be stale
@@ -152,7 +148,7 @@ impl Quorum {
     /// Whether this node may campaign. Voters may, and so may one whose removal is not known to be committed,
     /// since it may have the only log that can win (`kraft/voters/4`).
     pub(super) fn may_campaign(&self) -> bool {
-        self.may_lead() && (self.reconfig_rules().leaving_voter_campaigns() || self.is_voter())
+        self.may_lead() && (self.rules().leaving_voter_campaigns() || self.is_voter())
     }
 
     fn may_lead(&self) -> bool {
@@ -186,7 +182,7 @@ impl Quorum {
     pub fn voters_after(&self, change: &VoterChange) -> Result<Vec<Voter>, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         // `kraft/voters/3`
-        if self.committed_end() <= leader.start && self.reconfig_rules().own_epoch_commit() {
+        if self.committed_end() <= leader.start && self.rules().own_epoch_commit() {
             return Err(ChangeError::EpochNotCommitted);
         }
         let mut voters = match (self.recorded_voters(), change) {
@@ -194,7 +190,7 @@ impl Quorum {
             (None, _) => return Err(ChangeError::Static),
             // `kraft/voters/1`
             (Some((offset, _)), _)
-                if offset >= self.committed_end() && self.reconfig_rules().one_change_at_a_time() =>
+                if offset >= self.committed_end() && self.rules().one_change_at_a_time() =>
             {
                 return Err(ChangeError::Pending);
             }
@@ -204,7 +200,7 @@ impl Quorum {
         match change {
             VoterChange::Add(voter) => {
                 check_key(voter.key)?;
-                if !self.reconfig_rules().one_voter_per_change() {
+                if !self.rules().one_voter_per_change() {
                     voters.retain(|old| old.key.id != voter.key.id);
                 }
                 if voters.iter().any(|old| old.key.id == voter.key.id) {
@@ -235,7 +231,7 @@ impl Quorum {
     /// that.
     pub fn must_catch_up(&self, change: &VoterChange) -> Option<ReplicaKey> {
         match change {
-            VoterChange::Add(voter) if self.reconfig_rules().catch_up() => Some(voter.key),
+            VoterChange::Add(voter) if self.rules().catch_up() => Some(voter.key),
             _ => None,
         }
     }
@@ -298,10 +294,7 @@ impl Quorum {
 
     /// `kraft/voters/4`
     pub(super) fn resign_if_removed(&mut self, now: Instant) {
-        if matches!(self.role, Role::Leader(_))
-            && !self.may_lead()
-            && self.reconfig_rules().removed_leader_resigns()
-        {
+        if matches!(self.role, Role::Leader(_)) && !self.may_lead() && self.rules().removed_leader_resigns() {
             self.resign(now);
         }
     }
@@ -332,7 +325,7 @@ impl Quorum {
     /// # Errors
     /// As for [`Quorum::voters_fetched`].
     pub fn voters_restored(&mut self, now: Instant, voters: Option<Vec<Voter>>) -> Result<(), OpenError> {
-        if !self.reconfig_rules().install_replaces_voters() {
+        if !self.rules().install_replaces_voters() {
             return Ok(());
         }
         self.forget_voters_from(0);

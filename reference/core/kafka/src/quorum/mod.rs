@@ -89,6 +89,7 @@
 //! that was fetching an older one starts over. Leadership is handed over only by resigning. There are no
 //! leader leases, so reads must go by the high watermark.
 
+mod compat;
 mod config;
 mod election;
 #[cfg(feature = "flaws")]
@@ -98,16 +99,20 @@ mod invariants;
 mod leading;
 mod membership;
 mod message;
-pub mod reconfig;
 mod role;
 mod rules;
 mod state;
 mod timer;
 mod voters;
 
+#[cfg(feature = "flaws")]
+pub use compat::FLAWS;
+pub use compat::Rules;
+#[doc(hidden)]
+pub use compat::reconfig;
 pub use config::{Config, NotLeader, OpenError, Timer};
 #[cfg(feature = "flaws")]
-pub use flaws::FLAWS;
+pub use flaws::QUORUM_FLAWS;
 pub use membership::{ChangeError, Membership, VoterChange};
 pub use message::*;
 pub use role::RoleName;

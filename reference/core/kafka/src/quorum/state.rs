@@ -13,7 +13,7 @@ use super::role::{
 use super::voters::Voters;
 use super::{
     Candidates, Config, Effect, ElectionState, FetchRequest, Input, Membership, NotLeader, OpenError,
-    ReplicaKey, Request, Response, RestartRole, Rules, SnapshotId, VoteMemory,
+    QuorumRules, ReplicaKey, Request, Response, RestartRole, SnapshotId, VoteMemory,
 };
 use crate::batch::Voter;
 use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId, Offset, Rng, Token};
@@ -54,7 +54,7 @@ pub(super) struct Constant(Arc<Settings>);
 struct Settings {
     config: Config,
     membership: Membership,
-    rules: Rules,
+    rules: QuorumRules,
     voters: Voters,
     /// The index of this node among the voters, if it is one.
     own: Option<usize>,
@@ -65,7 +65,7 @@ impl Settings {
     fn voters(
         config: &Config,
         membership: &Membership,
-        rules: Rules,
+        rules: QuorumRules,
     ) -> Result<(Voters, Option<usize>), OpenError> {
         let voters = match membership.history.last() {
             Some((_, voters)) => Voters::recorded(voters)?,
@@ -89,7 +89,7 @@ impl Constant {
         settings.reload();
     }
 
-    pub(super) fn rules(&self) -> Rules {
+    pub(super) fn rules(&self) -> QuorumRules {
         self.0.rules
     }
 
@@ -112,30 +112,15 @@ impl Quorum {
     /// before its snapshot is dropped, as after [`Effect::RestartFromSnapshot`], since a snapshot holds only
     /// committed records.
     ///
-    /// # Errors
-    /// If the arguments are inconsistent, in which case nothing is changed. See [`OpenError`].
-    pub fn open(
-        config: Config,
-        rules: Rules,
-        saved: ElectionState,
-        log: LogView,
-        snapshot: Option<SnapshotId>,
-        rng: Rng,
-        now: Instant,
-    ) -> Result<Self, OpenError> {
-        Self::open_with(config, Membership::default(), rules, saved, log, snapshot, rng, now)
-    }
-
-    /// Like [`Quorum::open`], for a quorum whose voters can change. [`Config::voters`] applies only while
-    /// `membership` has no history, and may be empty if there are contacts.
+    /// [`Config::voters`] applies only while `membership` has no history, and may be empty if there are contacts.
     ///
     /// # Errors
-    /// As for [`Quorum::open`].
-    #[expect(clippy::too_many_arguments, reason = "those of `open`, and one more")]
-    pub fn open_with(
+    /// If the arguments are inconsistent, in which case nothing is changed. See [`OpenError`].
+    #[expect(clippy::too_many_arguments, reason = "the settings, and each part of the disk")]
+    pub fn open_under(
         config: Config,
         mut membership: Membership,
-        rules: Rules,
+        rules: QuorumRules,
         saved: ElectionState,
         log: LogView,
         snapshot: Option<SnapshotId>,
@@ -143,7 +128,7 @@ impl Quorum {
         now: Instant,
     ) -> Result<Self, OpenError> {
         Voters::configured(&config)?;
-        if !membership.rules.restart_reads_voters() {
+        if !rules.restart_reads_voters() {
             membership.history.retain(|(offset, _)| *offset < log.start());
         }
         // `kraft/snapshot/5`: a crash may have come after a snapshot was fetched, but before the log was discarded.
@@ -396,7 +381,7 @@ impl Quorum {
         self.constant.0.own
     }
 
-    pub(super) fn rules(&self) -> Rules {
+    pub(super) fn rules(&self) -> QuorumRules {
         self.constant.rules()
     }
 
@@ -656,7 +641,7 @@ fn check_saved(
     config: &Config,
     voters: Option<&Voters>,
     saved: &ElectionState,
-    rules: Rules,
+    rules: QuorumRules,
 ) -> Result<(), OpenError> {
     let me = config.me;
     if saved.epoch < 0 {
