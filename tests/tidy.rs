@@ -398,6 +398,29 @@ fn examples_in_doc_comments_are_run() {
     }
 }
 
+/// Crates without unit tests set `test = false`, because even an empty harness compiles the crate again.
+#[test]
+fn unit_tests_are_run() {
+    let slow_tests = read(&root().join(".ci/slow-tests"));
+    for manifest in files(root(), "Cargo.toml") {
+        let text = read(&manifest);
+        let is_off = between(&text, "\n[lib]\n", "\n[")
+            .is_some_and(|lib| lib.lines().any(|line| line == "test = false"));
+        if is_off
+            && !slow_tests.contains(&format!("-p {} ", between(&text, "name = \"", "\"").expect("a name")))
+        {
+            for path in files(&manifest.with_file_name("src"), ".rs") {
+                assert!(
+                    !read(&path).contains("#[test]"),
+                    "{} has a test: remove `test = false` from {}",
+                    path.display(),
+                    manifest.display()
+                );
+            }
+        }
+    }
+}
+
 #[test]
 fn source_files_are_not_too_long() {
     for path in files(root(), ".rs") {

@@ -24,7 +24,13 @@ fn refusal(line: &str) -> Option<String> {
 #[test]
 fn command_lines_of_the_last_release_parse() {
     let lines = include_str!("../../tests/api/flags.txt").lines().filter(|line| !line.starts_with('#'));
-    assert_ne!(lines.clone().count(), 0);
-    let refusals: Vec<String> = lines.filter_map(refusal).collect();
+    let lines: Vec<&str> = lines.collect();
+    assert!(!lines.is_empty());
+    // Each line builds the whole parser again.
+    let refusals: Vec<String> = std::thread::scope(|scope| {
+        let parse = |chunk: &[&str]| Vec::from_iter(chunk.iter().copied().filter_map(refusal));
+        let threads: Vec<_> = lines.chunks(200).map(|chunk| scope.spawn(move || parse(chunk))).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("the parser does not panic")).collect()
+    });
     assert!(refusals.is_empty(), "{}", refusals.join("\n"));
 }

@@ -123,7 +123,8 @@ fn check_writes_its_report_as_json() {
 }
 
 #[test]
-fn threads_alone_start_no_more_copies_of_an_adapter() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_threads_alone_start_no_more_copies_of_an_adapter() {
     let started = |words: &[&str]| {
         let log = scratch(&format!("copies{}", words.concat())).join("started");
         let target = format!("exec:echo >> '{}'; {}", log.display(), serve("model"));

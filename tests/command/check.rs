@@ -98,7 +98,8 @@ fn search_out_of_memory_is_incomplete_and_never_a_pass() {
 }
 
 #[test]
-fn search_that_spills_finishes_in_memory_that_is_too_small() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_search_that_spills_finishes_in_memory_that_is_too_small() {
     let directory = scratch("spill");
     let search = ["check", "kraft-voters", "--search", "safety", "--memory", "16MiB"];
     contains(&ends(3, &search), &["out of memory", "--spill"]);
@@ -192,22 +193,25 @@ fn lists_help_completions_and_man_pages_come() {
     ends(2, &["man", "/nonexistent"]);
 }
 
+fn orbits_represent_all_states(model: &[&str]) {
+    let report = |flag: &str| json(&[&["check", "--search=safety", flag], model].concat())["runs"][0].take();
+    let (reduced, full) = (report("--count-states"), report("--no-symmetry"));
+    assert!(reduced["unique"].as_u64() < full["unique"].as_u64(), "{model:?}");
+    assert_eq!(reduced["represented"], full["unique"], "{model:?}");
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_orbits_represent_the_states_in_other_models_and_with_four_nodes() {
+    orbits_represent_all_states(&["kraft", "--nodes=4", "--epochs=1", "--records=1", "--messages=1"]);
+    orbits_represent_all_states(&["raft", "--nodes=4", "--epochs=1", "--messages=1"]);
+    orbits_represent_all_states(&["zab", "--epochs=1", "--transactions=1"]);
+    orbits_represent_all_states(&["zk-election", "--offers=3"]);
+    orbits_represent_all_states(&["zk-controller", "--epochs=1", "--faults=1"]);
+}
+
 #[test]
 fn orbits_represent_the_states_of_the_search_without_symmetry() {
-    let report = |model: &[&str], flag: &str| {
-        json(&[&["check", "--search=safety", flag], model].concat())["runs"][0].take()
-    };
-    for model in [
-        &["kraft", "--epochs=2", "--records=1", "--messages=1"][..],
-        &["kraft", "--nodes=4", "--epochs=1", "--records=1", "--messages=1"],
-        &["raft", "--nodes=4", "--epochs=1", "--messages=1"],
-        &["zab", "--epochs=1", "--transactions=1"],
-        &["zk-election", "--offers=3"],
-        &["zk-controller", "--epochs=1", "--faults=1"],
-    ] {
-        let (reduced, full) = (report(model, "--count-states"), report(model, "--no-symmetry"));
-        assert!(reduced["unique"].as_u64() < full["unique"].as_u64(), "{model:?}");
-        assert_eq!(reduced["represented"], full["unique"], "{model:?}");
-    }
+    orbits_represent_all_states(&["kraft", "--epochs=2", "--records=1", "--messages=1"]);
     prints(0, "check kraft --search=safety --epochs=1 --count-states", &["the visited orbits represent"]);
 }

@@ -60,7 +60,8 @@ fn after_a_checkpoint(search: &mut Child) -> BufReader<std::process::ChildStderr
 
 #[cfg(target_os = "linux")]
 #[test]
-fn search_whose_process_was_killed_goes_on_from_the_checkpoint() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_search_whose_process_was_killed_goes_on_from_the_checkpoint() {
     let directory = scratch("killed");
     let path = directory.to_str().expect("UTF-8");
     let saving =

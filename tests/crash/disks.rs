@@ -61,6 +61,7 @@ fn node_with_a_full_disk_stops_and_catches_up_once_there_is_room() {
 }
 
 #[test]
+#[ignore = "takes ten seconds: .ci/crash"]
 fn node_with_a_read_only_disk_stops_and_catches_up_once_it_can_be_written() {
     Story::tell(BOUND, async |story| {
         let mut nodes = Nodes::format(on_loopback());

@@ -15,6 +15,7 @@ const SECONDS: u64 = 6;
 const KILLS_MIN: u32 = 4;
 
 #[test]
+#[ignore = "takes ten seconds: .ci/crash"]
 fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
     // The bound leaves time for the minimum number of kills on a busy machine.
     let bound = Duration::from_secs(120 + 20 * SECONDS * u64::from(effort()));

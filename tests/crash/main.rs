@@ -11,7 +11,8 @@
 //! | `HIGHWATER_EFFORT=20` | stories take 20 times as long |
 //! | `HIGHWATER_SEED=1` | the same random choices; how the processes react still depends on the machine |
 //!
-//! Stories that need root and their own network namespaces are ignored unless `.ci/crash` runs them.
+//! `cargo test` runs two short stories. `.ci/crash` runs all, including those that need root and their own network
+//! namespaces.
 //!
 //! # Not covered
 //! - Machine crashes. A killed process's writes survive, flushed or not. The simulation has disks that lose

@@ -16,6 +16,7 @@ fn bound() -> Duration {
 }
 
 #[test]
+#[ignore = "takes ten seconds: .ci/crash"]
 fn zombies_that_led_partitions_lose_duplicate_and_reorder_nothing() {
     Story::tell(bound(), async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;

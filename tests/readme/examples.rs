@@ -26,10 +26,16 @@ pub(crate) struct Example {
     pub(crate) shown: Vec<String>,
 }
 
-/// Examples that run on the release build: one because that build rejects it, the others because they take
-/// half a minute unoptimised.
-const OF_WHAT_SHIPS: [&str; 5] = [
-    "highwater conformance --target reference --coverage",
+/// The example that runs the whole suite, which takes minutes.
+const WHOLE_SUITE: &str = "highwater conformance --target reference --coverage";
+
+/// Examples that run on the release build: one because that build rejects it, the others because they are slow
+/// unoptimised.
+const OF_WHAT_SHIPS: [&str; 8] = [
+    WHOLE_SUITE,
+    "cargo checker check isr --without partition-epoch",
+    "highwater check kraft --without commit-gate",
+    "highwater check kraft --epochs 2 --search safety --no-symmetry",
     "highwater simulate --flaw",
     "highwater simulate recovery-times",
     "highwater flaws --check",
@@ -164,6 +170,11 @@ impl Example {
     /// Whether this is the main job, which checks every model exhaustively.
     pub(crate) fn is_main_job(&self) -> bool {
         self.command == "cargo checker check"
+    }
+
+    /// Whether it runs the whole suite on the reference.
+    pub(crate) fn is_whole_suite(&self) -> bool {
+        self.command.starts_with(WHOLE_SUITE)
     }
 
     /// Whether it needs kcat or Kafka's tools.

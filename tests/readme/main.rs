@@ -15,7 +15,7 @@
 //! | any, including those that need `--features flaws` | this test, since `cargo test` builds with the flaws |
 //! | those with kcat or Kafka's tools | the same test, ignored unless `.ci/clients` runs it |
 //! | the main job | `.ci/installs`, with the installed command |
-//! | those that take minutes, or that the release build rejects because it has no flaws | a test that makes a release build, ignored unless `.ci/run` runs it |
+//! | those that are slow unoptimised, or that the release build rejects because it has no flaws | a test that makes a release build, ignored unless `.ci/run` runs it |
 //! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
 mod examples;
@@ -79,9 +79,7 @@ fn with_clients_examples_run_and_print_what_the_readme_shows() {
     run_examples(true);
 }
 
-#[test]
-#[ignore = "builds what ships: .ci/run"]
-fn what_ships_prints_what_the_readme_shows() {
+fn run_on_what_ships(is_chosen: fn(&Example) -> bool) {
     let built = Command::new(env!("CARGO"))
         .current_dir(root())
         .args(["build", "--release", "--package", "highwater"])
@@ -90,10 +88,22 @@ fn what_ships_prints_what_the_readme_shows() {
     let mut scene = Sandbox::new(&programs().with_file_name("release"));
     let mut of_what_ships = examples();
     of_what_ships.retain(Example::is_of_what_ships);
-    of_what_ships.retain(|example| !example.is_main_job());
-    assert!(!of_what_ships.is_empty(), "the README shows that what ships has no flaws");
+    of_what_ships.retain(is_chosen);
+    assert!(!of_what_ships.is_empty(), "the manual has such an example");
     of_what_ships.iter().for_each(|example| scene.run(example));
     scene.end();
+}
+
+#[test]
+#[ignore = "builds what ships: .ci/run"]
+fn what_ships_prints_what_the_readme_shows() {
+    run_on_what_ships(|example| !example.is_main_job() && !example.is_whole_suite());
+}
+
+#[test]
+#[ignore = "builds what ships: .ci/run"]
+fn what_ships_passes_the_whole_suite() {
+    run_on_what_ships(Example::is_whole_suite);
 }
 
 #[test]
@@ -151,7 +161,12 @@ fn readme_is_short_and_links_lead_to_files() {
 
 #[test]
 fn examples_that_need_more_are_run_by_continuous_integration() {
-    for (file, test) in [(".ci/run", "what_ships"), (".ci/clients", "with_clients_examples_run")] {
+    for (file, test) in [
+        (".ci/run", "what_ships_prints"),
+        (".ci/run", "what_ships_passes"),
+        (".ci/run", "what_ships_as_the_checker"),
+        (".ci/clients", "with_clients_examples_run"),
+    ] {
         let text = fs::read_to_string(root().join(file)).expect(file);
         assert!(text.contains(&format!("cargo test --test readme {test}")), "{file} does not run {test}");
     }

@@ -1,7 +1,7 @@
 //! Measures the overhead of distributing a search. Compares a plain search with one and two processes on the
 //! dataflow.
 //!
-//! `cargo bench --bench processes` runs the three in rotation, one thread per process, and compares the
+//! `cargo bench -p highwater-dataflow --bench processes` runs the three in rotation, one thread per process, and compares the
 //! median CPU time summed over all processes. It asserts the counts and the verdict. `specs/dataflow.md` has
 //! the target and measured ratios. The default is kraft at small bounds. To override it, pass a model and its
 //! bounds after `--`, as in `raft epochs=3`.

@@ -31,7 +31,7 @@ pub(crate) struct Target {
 }
 
 /// The number of random inputs per target in a normal run.
-const INPUTS: u32 = 4_000;
+const INPUTS: u32 = 500;
 
 /// Boundary values that tend to break decoders.
 const EXTREMES: [u64; 9] =

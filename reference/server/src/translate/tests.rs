@@ -21,7 +21,7 @@ use highwater_quorum::kafka;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages as wire;
-use highwater_wire::{ErrorCode, Message, Request};
+use highwater_wire::{ErrorCode, Request};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
