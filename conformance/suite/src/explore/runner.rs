@@ -75,12 +75,10 @@ pub fn run(
     let workloads: Vec<&Part> = plan.parts.iter().filter(|part| part.is_workload()).collect();
     let mut skipped = Vec::new();
     for part in &workloads {
-        let has_failed = options.fail_fast && explored.cases.iter().any(|case| case.violates);
-        let case = if has_failed {
-            runner.unfinished(part, "not started: an earlier case failed")
-        } else {
-            runner.workload(part)?
-        };
+        if options.fail_fast && explored.cases.iter().any(|case| case.violates) {
+            break;
+        }
+        let case = runner.workload(part)?;
         observer.explored(&case);
         if case.verdict == Verdict::Skip { &mut skipped } else { &mut explored.cases }.push(case);
     }

@@ -109,7 +109,8 @@ pub(super) fn failures(report: &Report) -> String {
     if let Some(rest @ [_, ..]) = failed.get(FAILURES_NAMED..) {
         let _ = writeln!(text, "{:<14} and {} more", "", rest.len());
     }
-    if let Some(worst) = failed.iter().find(|case| case.story.is_some()) {
+    // A workload does not repeat exactly. Its failure is drawn from the saved history, as its note says.
+    if let Some(worst) = failed.iter().find(|case| case.story.is_some() && !case.scenario.is_empty()) {
         let command = format!("{} --svg {}", worst.repeat, quoted(&format!("{}.svg", worst.id)));
         let _ = writeln!(text, "{:<14} {}", "draw it", clean(&command));
     }

@@ -271,10 +271,10 @@ impl Shared<'_> {
         };
         let how = if is_built_in { play::play_case } else { play };
         let mut attempt = || match kept.take().map_or_else(|| self.target.builder(), Ok) {
-            Ok(builder) => {
-                let played;
-                (played, *kept) = caught(how, scenario, builder, self.options.seed);
-                played
+            Ok(mut builder) => {
+                let played = try_play(|| how(scenario, builder.as_mut(), self.options.seed));
+                *kept = played.is_ok().then_some(builder);
+                played.unwrap_or_else(|panicked| *panicked)
             }
             Err(because) => unplayed(because),
         };
@@ -378,32 +378,22 @@ fn passed_over(played: &Played) -> Option<String> {
 /// panics inside steps.
 pub fn play_caught(
     scenario: &Scenario,
-    builder: Box<dyn Builder>,
-    seed: u64,
-) -> (Played, Option<Box<dyn Builder>>) {
-    caught(play, scenario, builder, seed)
-}
-
-/// Plays a scenario.
-///
-/// # Errors
-/// The failure, if the builder panicked outside a step. It must not be used again.
-pub fn try_play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Played, Box<Played>> {
-    catch_unwind(AssertUnwindSafe(|| play(scenario, builder, seed)))
-        .map_err(|panic| Box::new(panicked(panic.as_ref())))
-}
-
-fn caught(
-    play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
-    scenario: &Scenario,
     mut builder: Box<dyn Builder>,
     seed: u64,
 ) -> (Played, Option<Box<dyn Builder>>) {
-    let played = catch_unwind(AssertUnwindSafe(|| play(scenario, builder.as_mut(), seed)));
-    match played {
+    match try_play(|| play(scenario, builder.as_mut(), seed)) {
         Ok(played) => (played, Some(builder)),
-        Err(panic) => (panicked(panic.as_ref()), None),
+        Err(panicked) => (*panicked, None),
     }
+}
+
+/// Calls `play`. Public only for `highwater-conformance`, whose builders have another type.
+///
+/// # Errors
+/// The failure, if the builder panicked outside a step. It must not be used again.
+#[doc(hidden)]
+pub fn try_play(play: impl FnOnce() -> Played) -> Result<Played, Box<Played>> {
+    catch_unwind(AssertUnwindSafe(play)).map_err(|panic| Box::new(panicked(panic.as_ref())))
 }
 
 fn panicked(panic: &(dyn std::any::Any + Send)) -> Played {
