@@ -13,8 +13,18 @@ const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
 fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String {
     assert!(REFERENCE.contains(START));
     let file = REFERENCE.replace(START, &format!("command = '''{script}'''"));
-    fs::write(home.join("mine.toml"), format!("nodes = 1\nfaults = ['kill']\n{file}")).expect("a launch file");
-    let mut run = command(&["conformance", "--target", "launch:mine.toml", "workload", "--threads", "1", "--workload-time", "1s"]);
+    fs::write(home.join("mine.toml"), format!("nodes = 1\nfaults = ['kill']\n{file}"))
+        .expect("a launch file");
+    let mut run = command(&[
+        "conformance",
+        "--target",
+        "launch:mine.toml",
+        "workload",
+        "--threads",
+        "1",
+        "--workload-time",
+        "1s",
+    ]);
     let output = run.args(flags).current_dir(home).output().expect("the command runs");
     assert_eq!(output.status.code(), Some(code), "{}", text(&output));
     text(&output)
@@ -31,7 +41,8 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     contains(&picture, &["is killed", "Produce"]);
 
     let found = printed.lines().find_map(|line| line.trim().strip_prefix("found")).expect("a finding").trim();
-    let [whole, cut] = ["jsonl", "cut.jsonl"].map(|extension| home.join("highwater-kafka-seed-1").with_extension(extension));
+    let [whole, cut] =
+        ["jsonl", "cut.jsonl"].map(|extension| home.join("highwater-kafka-seed-1").with_extension(extension));
     for history in [&whole, &cut] {
         contains(&ends(1, &["history", utf8(history)]), &[found]);
     }
@@ -44,22 +55,39 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
 fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
     let home = scratch("home");
     let once = "mkdir {{dir}}/started 2> /dev/null || { echo my log is corrupt; exit 7; }; exec {{program}} broker {{dir}}/server.properties";
-    contains(&on_one_broker(1, &home, once, &[]), &["kill n1", "exit status: 7", "my log is corrupt", "clients/recovery/2"]);
+    contains(
+        &on_one_broker(1, &home, once, &[]),
+        &["kill n1", "exit status: 7", "my log is corrupt", "clients/recovery/2"],
+    );
     assert!(home.join("highwater-kafka-seed-1.jsonl").is_file());
 }
 
 #[test]
 fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
-    prints(2, "conformance --target model KH --workload-time 1m", &["--workload-time: no workload is selected"]);
-    prints(3, "conformance --target model workload", &["skip", "servers that the suite's clients can connect to"]);
+    prints(
+        2,
+        "conformance --target model KH --workload-time 1m",
+        &["--workload-time: no workload is selected"],
+    );
+    prints(
+        3,
+        "conformance --target model workload",
+        &["skip", "servers that the suite's clients can connect to"],
+    );
 }
 
 #[test]
 fn history_gives_one_verdict_however_it_was_saved() {
     let (home, (first, rest)) = (scratch("home"), LOST_RECORD.split_once('\n').expect("lines"));
     let reversed = rest.lines().rev().map(|line| format!("{first}\n\n  {line}\n")).collect::<String>();
-    let utf16 = "\u{feff}".encode_utf16().chain(LOST_RECORD.encode_utf16()).flat_map(u16::to_le_bytes).collect();
-    let saved = [LOST_RECORD.into(), format!("\u{feff}{}", LOST_RECORD.replace('\n', "\r\n")).into_bytes(), reversed.into_bytes(), utf16];
+    let utf16 =
+        "\u{feff}".encode_utf16().chain(LOST_RECORD.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+    let saved = [
+        LOST_RECORD.into(),
+        format!("\u{feff}{}", LOST_RECORD.replace('\n', "\r\n")).into_bytes(),
+        reversed.into_bytes(),
+        utf16,
+    ];
     let verdicts = saved.map(|bytes: Vec<u8>| {
         fs::write(home.join("h.jsonl"), bytes).expect("a history");
         ends(1, &["history", utf8(&home.join("h.jsonl"))])

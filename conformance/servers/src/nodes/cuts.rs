@@ -1,6 +1,6 @@
 //! The links between a cluster's nodes: proxies on loopback, or network namespaces.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,7 +11,6 @@ use highwater_supervisor::proxy::{Owners, Route, Sender};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-use crate::launch::CLIENT;
 use crate::launch::scope::{Format, Layout};
 
 /// The id that stands for all services at one end of a link.
@@ -23,8 +22,6 @@ pub(super) struct Cuts {
     links: Links,
     pub(super) owners: Owners,
     pub(super) messages: Messages,
-    /// The proxy in front of each node's client port, unless links are cut by namespaces.
-    pub(super) client_proxies: BTreeMap<i32, SocketAddr>,
     // Dropped before the network.
     _proxies: Runtime,
     pub(super) network: Option<Network>,
@@ -42,37 +39,25 @@ impl Cuts {
         if layout.format != Format::Static {
             messages.allow_voter_changes();
         }
-        let open = |listen: (&str, u16),
-                    from: Sender,
-                    to: i32,
-                    (host, port): (&str, u16)|
-         -> io::Result<SocketAddr> {
-            let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
-            let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
-                io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
-            })?;
-            let address = listener.local_addr()?;
-            runtime.spawn(messages.clone().serve(
-                listener,
-                Route { from, to, target, talk: TrafficKind::Brokers },
-                links.clone(),
-            ));
-            Ok(address)
-        };
-        let mut client_proxies = BTreeMap::new();
+        let open =
+            |listen: (&str, u16), from: Sender, to: i32, (host, port): (&str, u16)| -> io::Result<()> {
+                let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
+                let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
+                    io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
+                })?;
+                runtime.spawn(messages.clone().serve(
+                    listener,
+                    Route { from, to, target, talk: TrafficKind::Brokers },
+                    links.clone(),
+                ));
+                Ok(())
+            };
         for (id, site) in layout.nodes() {
             for (name, &port) in &site.ports {
                 let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));
                 let by_host = site.proxy_host.as_deref().map(|host| (host, port));
-                // Clients get a proxy even if no node is told of it.
-                let is_client = network.is_none() && name == CLIENT;
-                let unlisted =
-                    (is_client && by_port.or(by_host).is_none()).then_some((site.host.as_str(), 0));
-                for listen in by_port.into_iter().chain(by_host).chain(unlisted) {
-                    let address = open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
-                    if is_client {
-                        client_proxies.entry(id).or_insert(address);
-                    }
+                for listen in by_port.into_iter().chain(by_host) {
+                    open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
                 }
             }
         }
@@ -81,7 +66,7 @@ impl Cuts {
                 open((&site.host, proxy), Sender::Node(*id), SERVICES, (&site.host, site.ports[name]))?;
             }
         }
-        Ok(Self { ids, links, owners, messages, client_proxies, _proxies: runtime, network })
+        Ok(Self { ids, links, owners, messages, _proxies: runtime, network })
     }
 
     /// The cut links between nodes.

@@ -238,17 +238,6 @@ impl Nodes {
         self.cuts.as_ref().filter(|cuts| cuts.network.is_none()).map(|cuts| cuts.messages.clone())
     }
 
-    /// Like [`Self::places`], but with the proxies in front of the client ports, if there are any. Rules on
-    /// [`Self::messages`] reach the clients that connect there.
-    pub(crate) fn proxied_places(&self) -> BTreeMap<i32, Place> {
-        let mut places = self.places();
-        for (id, proxy) in self.cuts.iter().flat_map(|cuts| &cuts.client_proxies) {
-            let (host, broker) = (proxy.ip().to_string(), proxy.port());
-            places.insert(*id, Place { host, broker, controller: None, election: None });
-        }
-        places
-    }
-
     /// # Errors
     /// If a node or service exited unexpectedly, or a cut leaks.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {

@@ -23,6 +23,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::recorder::lock;
+use super::schedule::Cause;
 use super::{Context, Nemesis, Stop, Workload};
 use clients::{Client, Role};
 use connection::Report;
@@ -82,6 +83,26 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
 
 impl Workload for ZooKeeper {
     type Op = Op;
+
+    const MESSAGE_FAULTS: &[(&str, Cause)] = &[
+        // A follower serves old data, or the leader commits with a bare quorum.
+        ("hold COMMIT to FOLLOWER_NODE", Cause::Always),
+        ("delay 300ms all PROPOSAL,COMMIT to FOLLOWER_NODE", Cause::Always),
+        ("hold all PROPOSAL from LEADER_NODE", Cause::Always),
+        ("hold all COMMIT from LEADER_NODE", Cause::Always),
+        ("hold all ACK to LEADER_NODE", Cause::Always),
+        ("hold REQUEST from FOLLOWER_NODE", Cause::Always),
+        ("drop PROPOSAL to FOLLOWER_NODE", Cause::Always),
+        // A server fails in each phase of synchronisation.
+        ("hold ACKEPOCH", Cause::Failover),
+        ("hold NEWLEADER", Cause::Failover),
+        ("hold NEWLEADER", Cause::Rejoin),
+        ("hold all NEWLEADER-ACK", Cause::Failover),
+        ("hold UPTODATE", Cause::Failover),
+        ("hold UPTODATE", Cause::Rejoin),
+        ("repeat next 6 notification", Cause::Failover),
+        ("hold next 2 notification", Cause::Failover),
+    ];
 
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
         let choices: [(&str, &[&str]); 8] = [
