@@ -176,7 +176,16 @@ pub(super) fn open<D: Disk>(
         log.lower_recorded(log.view.end())?;
     }
     if recorded.leaves_unflushed && !is_settled {
-        log.view.flushed_only_to(recorded.recovery_point.max(log.active().base()));
+        // Rolled segments count as flushed, so the next recovery takes their epochs from the checkpoint. A crash
+        // may have kept the roll from saving it.
+        let rolled = recorded.recovery_point..log.active().base();
+        let is_saved = |entry: &EpochStart| {
+            saved_epochs.as_ref().and_then(|saved| saved.epoch_at(entry.start)) == Some(entry.epoch)
+        };
+        if log.view.epochs().starts().iter().any(|entry| rolled.contains(&entry.start) && !is_saved(entry)) {
+            log.save_epochs()?;
+        }
+        log.view.flushed_only_to(rolled.start.max(rolled.end));
     } else {
         // Flush whatever a crashed process left in the page cache, so that it counts as flushed.
         if !is_settled {

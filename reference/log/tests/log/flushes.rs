@@ -1,8 +1,8 @@
 //! Background flushes, logs that are not durable yet, and deferred syncs.
 
 use highwater_core::Uuid;
-use highwater_log::disk::{Disk, Loss, SimulatedDisk};
-use highwater_log::files::partition_metadata;
+use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
+use highwater_log::files::{epochs, partition_metadata};
 use highwater_log::{Log, LogConfig, Recorded};
 
 use crate::support::{self, data_directory, open};
@@ -183,4 +183,31 @@ fn directory_of_a_replica_is_made_once() {
     assert!(directory.create("topic", 0, Uuid(8)).is_err());
     directory.remove(&["topic-0"]).expect("removed");
     assert!(directory.create("topic", 0, Uuid(8)).expect("made"));
+}
+
+#[test]
+fn epoch_of_an_interrupted_roll_survives_a_second_kill() {
+    let config = LogConfig { segment_bytes: 2 * batch(0, 1, 0).len() as u32, ..LogConfig::default() };
+    let disk = empty().0;
+    let reopen = |recovery_point| {
+        disk.crash(Loss::Nothing);
+        let recorded = Recorded { recovery_point, leaves_unflushed: true, ..Recorded::default() };
+        Log::open(&disk, "topic-0", config.clone(), recorded).expect("opened").0
+    };
+    let mut log = reopen(0);
+    log.append(&batch(0, 1, 0)).expect("appended");
+    log.flush().expect("flushed");
+    let before = epochs::encode(log.view().epochs());
+    for offset in [1, 2] {
+        log.append(&batch(offset, 1, 1)).expect("appended");
+    }
+    drop(log);
+    // A queued disk may not have replaced the checkpoint yet.
+    disk.create("topic-0/leader-epoch-checkpoint")
+        .and_then(|file| file.write_at(0, &before))
+        .expect("written");
+
+    let flushed = reopen(1).view().flushed();
+    assert_eq!(flushed, 2);
+    assert_eq!(reopen(flushed).view().end_of(0).end, 1);
 }
