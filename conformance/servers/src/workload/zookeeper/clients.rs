@@ -17,7 +17,7 @@ use crate::workload::Context;
 pub(super) const LONG: Duration = Duration::from_secs(10);
 
 /// The timeout of a session whose expiry shows whether it was heard.
-const MEDIUM: Duration = Duration::from_secs(4);
+pub(super) const MEDIUM: Duration = Duration::from_secs(4);
 
 /// The timeout of a session that is left to expire.
 const SHORT: Duration = Duration::from_millis(1500);
@@ -36,6 +36,8 @@ pub(super) enum Role {
     Member,
     /// Keeps a session alive with as little as it may.
     Idler,
+    /// Keeps a session alive on one server, which must report it to the leader.
+    Pinger(Node),
     /// Follows the election recipe.
     Candidate,
 }
@@ -82,6 +84,7 @@ impl Client {
                 Role::Watcher => self.watch().await,
                 Role::Member => self.be_member().await,
                 Role::Idler => self.idle().await,
+                Role::Pinger(_) => self.keep_alive().await,
                 Role::Candidate => self.run_for_leader().await,
             }
         }
@@ -107,6 +110,7 @@ impl Client {
             Role::Mover | Role::Watcher => (node, LONG),
             Role::Member if self.requests.one_in(3) => (node, MEDIUM),
             Role::Idler => (node, MEDIUM),
+            Role::Pinger(home) => (home, MEDIUM),
             Role::Member | Role::Candidate => (node, SHORT),
         };
         if is_new {
@@ -157,6 +161,9 @@ impl Client {
         // Several syncs of one client wait at once.
         if self.requests.one_in(4) {
             ops.extend([sync(), self.requests.read(false)]);
+        }
+        if self.requests.one_in(100) {
+            ops.extend(self.requests.burst());
         }
         self.call(ops).await;
         self.pause_as_one_of_all(35).await;
@@ -268,6 +275,11 @@ impl Client {
         }
         self.session.abandon();
         self.pause(300).await;
+    }
+
+    async fn keep_alive(&mut self) {
+        self.call(vec![ping()]).await;
+        self.rest(MEDIUM / 20).await;
     }
 
     async fn idle(&mut self) {

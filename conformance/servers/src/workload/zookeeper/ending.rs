@@ -118,7 +118,7 @@ impl ZooKeeper {
         nemesis.until("a write to a bare quorum", write).await?;
         others.iter().try_for_each(|other| nemesis.stop(*other))?;
         // If these are one short of a quorum, the one with the lowest id joins them.
-        let fills = others.iter().min().filter(|_| nemesis.all().len() % 2 == 0);
+        let fills = others.iter().min().filter(|_| nemesis.all().len().is_multiple_of(2));
         nemesis.start(&behind.iter().chain(fills).copied().collect::<Vec<_>>())?;
         let write = async || self.session.call_on(node, vec![self.requests.blind_write()]).await;
         nemesis.until("a write after a change of leader", write).await?;

@@ -109,7 +109,7 @@ impl Workload for ZooKeeper {
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
             ("snapCount", &["150", "150", "400", "1500", "100000"]),
             ("commitLogCount", &["5", "60", "500", "5000"]),
-            ("snapshotSizeFactor", &["-1", "0.05", "0.33", "20"]),
+            ("snapshotSizeFactor", &["-1", "0.05", "0.33", "1"]),
             ("snapSizeLimitInKb", &["", "", "200"]),
             // ZooKeeper 3.9.5 has failed to read its own log with 8 KiB. These exceed any burst of the workload.
             ("preAllocSize", &["1024", "2048"]),
@@ -150,7 +150,7 @@ impl Workload for ZooKeeper {
             release,
             has_ttl: release >= (3, 6) && context.settings.contains_key("extendedTypesEnabled"),
             owns_top: !context.is_shared,
-            ballast: if context.is_shared { 2 } else { rng.choice([0, 8, 16]).unwrap_or(0) },
+            ballast: if context.is_shared { 2 } else { rng.choice([1, 8, 16]).unwrap_or(1) },
         };
 
         let mut requests = Requests::new(&layout, "main", rng.fork());
@@ -170,6 +170,7 @@ impl Workload for ZooKeeper {
             roles.extend([
                 (format!("reader{node}"), Role::Reader(node)),
                 (format!("writer{node}"), Role::Writer(node)),
+                (format!("pinger{node}"), Role::Pinger(node)),
             ]);
         }
         for (name, role, count) in [
@@ -216,6 +217,8 @@ impl Workload for ZooKeeper {
     }
 
     async fn finish(mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        // Each new leader restarts the timeouts, so only a time without faults shows that live sessions are kept.
+        nemesis.sleep(clients::MEDIUM * 3 / 2).await?;
         self.is_ending.store(true, Relaxed);
         let end = Instant::now() + CLOSING;
         while Instant::now() < end && !self.clients.iter().all(AbortHandle::is_finished) {

@@ -133,8 +133,7 @@ impl Requests {
         let mut calls = vec![self.creation(self.layout.root.clone())];
         calls.extend(names.iter().map(|name| self.creation(self.path(name))));
         for number in 0..self.layout.ballast {
-            let path = self.path(&format!("cold/{}/large-{number}", number % FOLDERS));
-            calls.push(Call { size: Some(BALLAST_BYTES), ..self.creation(path) });
+            calls.push(Call { size: Some(BALLAST_BYTES), ..self.creation(self.large(number)) });
         }
         for (number, acl) in OPEN_ACLS.iter().chain(&ACLS).enumerate() {
             let path = self.path(&format!("acls/{number}"));
@@ -177,6 +176,10 @@ impl Requests {
     fn cold(&mut self) -> String {
         let (folder, file) = (self.rng.usize(..FOLDERS), self.rng.usize(..FILES));
         self.path(&format!("cold/{folder}/{file}"))
+    }
+
+    fn large(&self, number: usize) -> String {
+        self.path(&format!("cold/{}/large-{number}", number % FOLDERS))
     }
 
     fn guarded(&mut self) -> String {
@@ -364,6 +367,15 @@ impl Requests {
             8..13 => Op::Exists(Call { watch, ..on(path) }),
             _ => Op::GetData(Call { watch, ..on(path) }),
         }
+    }
+
+    /// Requests with small and large responses in turn, more than a socket takes at once.
+    pub(super) fn burst(&mut self) -> Vec<Op> {
+        let pair = |number| {
+            let small = if self.one_in(4) { sync() } else { self.read(false) };
+            [small, Op::GetData(on(self.large(number % self.layout.ballast.max(1))))]
+        };
+        (0..40).flat_map(pair).collect()
     }
 
     /// The next read of a sweep through the znodes that are seldom written.
