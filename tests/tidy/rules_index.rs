@@ -118,6 +118,13 @@ fn check_links(links: &mut BTreeSet<Link>) {
         let file = paths.iter().find(|path| root().join(path).exists()).expect("the module's file");
         links.insert(in_file(check.clause, "checks", check.function, file));
     }
+    for check in highwater_conformance_history::checks() {
+        let (file, function) = check.function.rsplit_once("::").expect("a function in a module");
+        let folder = check.module.trim_start_matches("highwater_conformance_history::").replace("::", "/");
+        let file = format!("conformance/history/src/{folder}/{file}.rs");
+        assert!(root().join(&file).exists(), "{file}");
+        links.insert(in_file(check.clause, "checks", function, &file));
+    }
 }
 
 fn case_links(links: &mut BTreeSet<Link>) {

@@ -4,6 +4,7 @@
 //! zxids. In a gap, a change that no client saw may explain an event too.
 
 use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BinaryHeap};
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -200,8 +201,8 @@ impl<'c> Connection<'c> {
             self.receive(&events, response)?;
             self.zxid = Some(zxid);
             for watched in set {
-                if !self.watches.contains_key(&watched) {
-                    self.watches.insert(watched, Watch { by: at, zxid });
+                if let Entry::Vacant(entry) = self.watches.entry(watched) {
+                    entry.insert(Watch { by: at, zxid });
                     let first = self.changes.after(watched, zxid).next();
                     self.due.extend(first.map(|number| Reverse((number, watched, at))));
                 }

@@ -185,10 +185,9 @@ fn launch_cluster<W: Workload>(
         Err(fault) => {
             let cluster = start(&BTreeMap::new())?;
             let cause = fault.to_string();
-            statuses.leave_out(format!(
-                "the drawn settings, with which {}",
-                cause.lines().next().unwrap_or_default()
-            ));
+            let mut lines = cause.lines().map(str::trim);
+            let [first, last] = [lines.next(), lines.next_back()].map(Option::unwrap_or_default);
+            statuses.leave_out(format!("the drawn settings, with which {first} {last}"));
             cluster
         }
     };

@@ -220,7 +220,10 @@ impl Judge<'_> {
         let Some(anomaly) = anomaly else { return Ok(format!("the history is in {}", path.display())) };
         let cut = path.with_extension("cut.jsonl");
         File::create(&cut).and_then(|file| write(&history.cut(anomaly), file)).map_err(failed)?;
-        Ok(format!("the history is in {}, and cut to this anomaly in {}", path.display(), cut.display()))
+        let (path, cut) = (path.display(), cut.display());
+        Ok(format!(
+            "the history is in {path}, and cut to this anomaly in {cut}\n`highwater history FILE --svg PICTURE` draws either"
+        ))
     }
 
     /// A run does not repeat exactly, so an earlier history is never overwritten.

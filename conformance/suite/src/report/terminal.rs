@@ -135,8 +135,8 @@ pub fn failure(case: &CaseReport) -> String {
             line("invariant", invariant);
         }
     }
-    if let Some(because) = &case.because {
-        line("because", because);
+    for (place, text) in case.because.iter().flat_map(|because| because.split('\n')).enumerate() {
+        line(if place == 0 { "because" } else { "" }, text);
     }
     if case.verdict == Verdict::Fail && !case.violates {
         let at_stake = match case.demand {

@@ -314,7 +314,8 @@ async fn read_as_leader(
     for earlier in (epoch - EPOCHS_MAX).max(0)..epoch {
         match end_of_epoch(client, node, partition, earlier).await {
             Err(failure) if failure.is_unsupported() => {
-                return Ok(client.leave_out("OffsetForLeaderEpoch", &failure));
+                client.leave_out("OffsetForLeaderEpoch", &failure);
+                return Ok(());
             }
             result => result?,
         }

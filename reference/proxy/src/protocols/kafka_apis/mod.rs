@@ -155,7 +155,11 @@ fn encode<R: Carries>(
 /// Maps the elements of a list to structures of a response that have these fields.
 macro_rules! each {
     ($list:expr, |$one:ident| $($path:ident)::+ { $($field:ident: $value:expr),* }) => {
-        $list.iter().map(|$one| $($path)::+ { $($field: $value,)* ..Default::default() }).collect()
+        $list.iter().map(|$one| {
+            #[allow(clippy::needless_update, reason = "only some of the types have more fields")]
+            let made = $($path)::+ { $($field: $value,)* ..Default::default() };
+            made
+        }).collect()
     };
 }
 
