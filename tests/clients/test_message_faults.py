@@ -44,7 +44,7 @@ class Cluster:
 @pytest.fixture(scope="session")
 def cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as directory:
-        command = [HIGHWATER, "cluster", "--faults", "--nodes", "1", "--dir", directory]
+        command = [HIGHWATER, "cluster", "--message-faults", "--nodes", "1", "--dir", directory]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             try:
                 # It prints a broker's address once that is serving.

@@ -228,7 +228,7 @@ fn killed_leader_is_replaced_and_comes_back_with_what_was_written() {
 #[test]
 fn faults_reach_the_messages_of_clients_and_of_followers() {
     let directory = scratch();
-    let cluster = Running::start(directory.path(), &["--nodes", "3", "--faults"], 3);
+    let cluster = Running::start(directory.path(), &["--nodes", "3", "--message-faults"], 3);
     let follower = follower_of(&cluster.create_topic(3));
     cluster.order(&["fault", "add", "drop Produce response to clients topic=orders"]);
     assert_eq!((cluster.write("one"), cluster.write("two")), (0, 1));

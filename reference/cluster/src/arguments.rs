@@ -49,7 +49,7 @@ pub(crate) struct RunArguments {
     #[arg(long)]
     pub(crate) direct: bool,
     /// Pass clients through proxies too, and read every message, so that `highwater cluster fault` works; slower
-    #[arg(long, conflicts_with = "direct")]
+    #[arg(long = "message-faults", conflicts_with = "direct")]
     pub(crate) faults: bool,
     /// Print events line by line instead of the live view
     #[arg(long)]
@@ -92,7 +92,7 @@ pub(crate) struct ToNode {
 pub(crate) enum Orders {
     #[command(flatten)]
     Other(OrderArguments),
-    /// Hold, delay, drop or repeat single messages, or return errors; needs a cluster started with --faults
+    /// Hold, delay, drop or repeat single messages, or return errors; needs a cluster started with --message-faults
     Fault {
         #[command(subcommand)]
         fault: FaultArguments,

@@ -5,7 +5,7 @@
 //! {"command":"fault","release":1}                     → {"ok":true,"done":"released 1 message"}
 //! ```
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -35,9 +35,9 @@ pub(crate) enum FaultArguments {
     },
     /// Show the faults, what they have matched and hold, and what the checks of passing messages have found
     List {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
+        /// Write the list as JSON; to standard output without FILE or with `-`
+        #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+        json: Option<PathBuf>,
     },
     /// Wait until a fault has matched a message, and print that message
     Wait {
@@ -92,7 +92,7 @@ enum Request {
 pub(crate) fn give(arguments: &FaultArguments, directory: &Path) -> Result<String, ClusterError> {
     let (request, waits) = match *arguments {
         FaultArguments::Add { ref words } => (Request::Add(words.join(" ")), Duration::ZERO),
-        FaultArguments::List { json } => (Request::List { json }, Duration::ZERO),
+        FaultArguments::List { ref json } => (Request::List { json: json.is_some() }, Duration::ZERO),
         FaultArguments::Wait { fault, timeout } => {
             (Request::Wait { fault, timeout_ms: timeout.as_millis() as u64 }, timeout)
         }
@@ -103,7 +103,16 @@ pub(crate) fn give(arguments: &FaultArguments, directory: &Path) -> Result<Strin
     line["command"] = json!("fault");
     let done = control::exchange(directory, &line, waits)?;
     let text = done.done.unwrap_or_default();
-    if done.ok { Ok(text) } else { Err(ClusterError::Failed(text)) }
+    match arguments {
+        _ if !done.ok => Err(ClusterError::Failed(text)),
+        FaultArguments::List { json: Some(path) } if path != Path::new("-") => {
+            std::fs::write(path, text + "\n").map_err(|error| {
+                ClusterError::Refused(format!("{}: cannot be written: {error}", path.display()))
+            })?;
+            give(&FaultArguments::List { json: None }, directory)
+        }
+        _ => Ok(text),
+    }
 }
 
 fn parse(rule: &str) -> Result<Rule, String> {
@@ -114,7 +123,7 @@ fn parse(rule: &str) -> Result<Rule, String> {
 /// The faults of a running cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct Faults {
-    /// `None` without `--faults`.
+    /// `None` without `--message-faults`.
     pub(crate) messages: Option<Messages>,
     pub(crate) nodes: Vec<i32>,
 }
@@ -127,7 +136,7 @@ impl Faults {
         let done = match (serde_json::from_value(fields.into()), &self.messages) {
             (Ok(request), Some(messages)) => self.carry_out(messages, request).await,
             (Ok(_), None) => {
-                Err("this cluster takes no faults on messages. Start it with --faults.".to_owned())
+                Err("this cluster takes no faults on messages. Start it with --message-faults.".to_owned())
             }
             (Err(error), _) => Err(format!(
                 r#"{error}; expected a command such as {{"command":"fault","add":"drop Produce response"}}"#

@@ -10,7 +10,7 @@
 //! node 1 ──► proxy (1 to 2) ─► controller of node 2        a cut blocks the proxy
 //! node 1 ──► proxy to 2    ──► INTERNAL listener of node 2
 //! node 1 ──► proxies (1 to 2) ► coordination server of node 2, without a quorum
-//! client ────────────────────► PLAINTEXT listener of node 2     with --faults, through a proxy too
+//! client ────────────────────► PLAINTEXT listener of node 2     with --message-faults, through a proxy too
 //! ```
 //!
 //! | part | does |

@@ -189,7 +189,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
     Ok(layout)
 }
 
-/// A node's overrides. With `--faults`, a broker advertises its proxy.
+/// A node's overrides. With `--message-faults`, a broker advertises its proxy.
 fn properties(
     arguments: &RunArguments,
     node: &layout::NodePlan,
@@ -200,7 +200,7 @@ fn properties(
             all.iter().find(|(key, _)| key == "listeners" || key == "advertised.listeners")
         {
             return Err(ClusterError::Refused(format!(
-                "--override {key} would lead clients past the proxies of --faults: remove one of the two"
+                "--override {key} would lead clients past the proxies of --message-faults: remove one of the two"
             )));
         }
         all.push(("advertised.listeners".to_owned(), layout::broker_listeners(ports.client, ports.told)));

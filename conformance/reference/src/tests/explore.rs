@@ -167,7 +167,7 @@ fn default_run_on_an_external_cluster_plays_a_sample_and_says_so() {
     let target = Target::new("processes", 1, || Ok(processes()));
     let plan = changed(plan("generated-isr", 0), |plan| plan.schedules = None);
     let case = &run(&target, &plan, &Options::default(), &Silent).expect("a run").cases[0];
-    assert!(case.verdict == Verdict::Pass && case.title.starts_with("6 of "), "{case:?}");
+    assert!(case.verdict == Verdict::Pass && case.title.starts_with("8 of "), "{case:?}");
     assert!(case.because.as_ref().is_some_and(|note| note.contains("not in this seed's sample")));
 }
 
