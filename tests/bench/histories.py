@@ -26,7 +26,7 @@ def operations(partitions: int) -> Iterator[dict[str, object]]:
         match step % 5:
             case 0 | 1:
                 records = [{"value": f"v{step}.{number}", "timestamp": step} for number in range(2)]
-                result = {"offset": len(log)} if draw.randrange(100) else {"outcome": "unknown"}
+                result: dict[str, object] = {"offset": len(log)} if draw.randrange(100) else {"outcome": "unknown"}
                 yield line | {"op": "produce", "records": records} | result
                 log.extend([record | {"offset": len(log) + number, "leader_epoch": 0} for number, record in enumerate(records)])
             case 2:
