@@ -89,7 +89,6 @@ pub(super) struct Register<'a> {
 pub(super) struct GroupOperations<'a> {
     pub(super) joins: All<'a, Membership>,
     pub(super) syncs: All<'a, Membership>,
-    pub(super) heartbeats: All<'a, Membership>,
     pub(super) commits: All<'a, Commit>,
     pub(super) registers: BTreeMap<(&'a str, i32), Register<'a>>,
 }
@@ -140,7 +139,7 @@ impl<'a> Index<'a> {
             Op::DeleteTopic(op) => file!(topics[&op.topic].deletions, op),
             Op::JoinGroup(op) => file!(groups[&op.group].joins, op),
             Op::SyncGroup(op) => file!(groups[&op.group].syncs, op),
-            Op::Heartbeat(op) => file!(groups[&op.group].heartbeats, op),
+            Op::Heartbeat(_) => {}
             Op::OffsetCommit(op) | Op::OffsetDelete(op) | Op::OffsetFetch(op) => {
                 let (group, seen) = (self.groups.entry(&op.group).or_default(), Seen { at, line, op });
                 let register = group.registers.entry((&op.topic, op.partition)).or_default();

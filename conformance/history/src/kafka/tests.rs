@@ -148,7 +148,7 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("latest_commit_is_returned", "1 n1 failed:ILLEGAL_GENERATION offset-commit offset=1; 2 n1 ok offset-fetch offset=1"),
         ("latest_commit_is_returned", "1 n1 ok offset-commit offset=1; 2 n1 ok offset-delete; 3 n1 recovered; 4 n2 ok offset-fetch offset=1"),
         ("latest_commit_is_returned", "1 n1 ok offset-commit offset=1; 2 n1 unknown offset-commit offset=2; 3 n1 ok offset-fetch offset=2; 4 n1 ok offset-fetch offset=1"),
-        ("generations_never_decrease", "1 n1 ok sync-group member=a generation=2; 2 n1 ok heartbeat member=b generation=1"),
+        ("generations_never_decrease", "1 n1 ok sync-group member=a generation=2; 2 n1 ok sync-group member=b generation=1"),
         ("producer_ids_are_unique", "1 n1 ok init-producer-id producer_id=7; 2 n2 ok init-producer-id producer_id=7"),
         ("topic_changes_stay", "1 n1 ok create-topic partitions=1; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'u':1}"),
         ("topic_changes_stay", "1 n1 ok create-topic; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=u; 4 n2 ok list-topics topics={'t':1,'u':1}"),
@@ -222,7 +222,8 @@ fn what_kafka_permits_is_no_anomaly() {
         ("a deposed coordinator", "1 n1 ok offset-commit offset=1; 2 n2 ok offset-commit offset=2; 3 n1 ok offset-fetch offset=1; 4 n1 unknown offset-commit offset=3"),
         ("a late commit", "1-2 n1 unknown offset-commit offset=1; 3 n1 ok offset-commit offset=2; 4 n1 ok offset-fetch offset=1"),
         ("a commit before the rebalance ends", "1 n1 ok join-group member=a generation=2; 2 n2 ok offset-commit member=b generation=1 offset=5"),
-        ("a deposed coordinator's heartbeat", "1 n2 ok sync-group member=a generation=2; 2 n1 ok heartbeat member=b generation=1"),
+        ("a deposed coordinator's assignment", "1 n2 ok sync-group member=a generation=2; 2 n1 ok sync-group member=b generation=1"),
+        ("a loading coordinator's heartbeat", "1 n1 ok sync-group member=a generation=2; 2 n1 ok heartbeat member=b generation=1"),
         (
             "a static member restarts",
             "1 n1 ok sync-group member=a instance=i generation=1 assignment=['t-0']; 2 n1 ok sync-group member=b instance=i generation=1 assignment=['t-0']",

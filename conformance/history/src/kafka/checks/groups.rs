@@ -185,12 +185,13 @@ pub(super) fn replaced_static_members_cannot_commit(_: &Index<'_>, group: &Group
 }
 
 /// A deposed coordinator still responds to these requests, so each node is held only to what it said itself.
+/// Heartbeats show nothing: while a coordinator loads, it accepts them all.
 pub(super) fn generations_never_decrease(_: &Index<'_>, group: &GroupOperations<'_>) -> Checked {
     let nodes: BTreeSet<Node> = group.syncs.iter().filter_map(|sync| sync.node).collect();
     let of_node =
         |node: Node| (node, Generations::of(ok(&group.syncs).filter(|sync| sync.node == Some(node))));
     let by_node: BTreeMap<Node, Generations<'_>> = nodes.into_iter().map(of_node).collect();
-    for one in ok(&group.joins).chain(ok(&group.syncs)).chain(ok(&group.heartbeats)) {
+    for one in ok(&group.joins).chain(ok(&group.syncs)) {
         let newest = one.node.and_then(|node| by_node.get(&node)?.before(one.start));
         let (Some(own), Some((newest, sync))) = (one.op.generation, newest) else { continue };
         ensure!(
