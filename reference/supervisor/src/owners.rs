@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -17,6 +18,10 @@ pub struct Owners {
     /// Locked during a scan, so that at most one thread scans, for all the connections that wait.
     latest: Arc<tokio::sync::Mutex<Option<Scan>>>,
 }
+
+// A scan is stored whole or not at all, so a panic leaves nothing half done.
+impl UnwindSafe for Owners {}
+impl RefUnwindSafe for Owners {}
 
 /// All sockets, by their own and their peer's address, each with the node that owns it.
 #[derive(Debug)]
