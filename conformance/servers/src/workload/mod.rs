@@ -35,6 +35,9 @@ use nemesis::Nemesis;
 use recorder::Recorder;
 use status::Statuses;
 
+/// The shortest pause between two requests while the clients are throttled. It is far below any session timeout.
+const THROTTLED: Duration = Duration::from_millis(150);
+
 /// The clusters that a workload runs on.
 pub(crate) enum Clusters {
     /// A new one for each round.
@@ -64,13 +67,23 @@ pub(crate) fn run(
     }
 }
 
+/// A clause, and what it expects.
+type Requirement = (&'static str, &'static str);
+
+const RECOVERS: Requirement =
+    ("clients/recovery/1", "that the cluster serves again once all faults have ended");
+const KEEPS_RUNNING: Requirement = ("clients/recovery/2", "that a node exits only when told to");
+const FAILS_OVER: Requirement = ("clients/recovery/3", "that the other nodes take over");
+const DELETES_OFFSETS: Requirement = (
+    "clients/group/6",
+    "no offset, or a consumer would skip the first records of a new topic with that name",
+);
+
 /// Why a round ends early.
 #[derive(Debug, Clone)]
 enum Stop {
-    /// The cluster does not serve, although the machine is fast enough and no fault is left.
-    NoRecovery(String),
-    /// A node exited by itself.
-    Exit(String),
+    /// A clause about progress is broken, which no operation shows.
+    Violated(Requirement, String),
     /// There is no verdict.
     Inconclusive(String),
 }
@@ -103,7 +116,8 @@ impl<T> Context<T> {
 
     /// Waits between two requests, for up to this many milliseconds.
     async fn pause(&self, rng: &mut Rng, at_most_ms: u64) {
-        tokio::time::sleep(Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown).await;
+        let pause = Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown;
+        tokio::time::sleep(if self.statuses.is_throttled() { pause.max(THROTTLED) } else { pause }).await;
     }
 }
 
@@ -129,6 +143,9 @@ trait Workload: Sized {
 
     /// Whether all nodes serve and are in sync, by what they say now.
     async fn health(&self) -> Result<(), String>;
+
+    /// The clients that must be served while this node is lost, and all others run.
+    fn served_without(&self, lost: Node) -> Vec<String>;
 
     /// Moves leaders without a fault, if the protocol can.
     async fn move_leaders(&self) {}

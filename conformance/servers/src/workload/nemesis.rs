@@ -10,7 +10,7 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
-use super::{Context, Stop};
+use super::{Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
 use crate::faults::Injection;
 use crate::nodes::{Nodes, tells_of_taken_port};
 
@@ -22,6 +22,9 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The longest that one attempt in `until` may take.
 const ATTEMPT_MAX: Duration = Duration::from_secs(30);
+
+/// A wait in `until` that takes longer throttles the clients.
+const THROTTLE_AFTER: Duration = Duration::from_secs(15);
 
 pub(super) type Link = (Node, Node);
 
@@ -278,7 +281,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                     && !why.contains("SIGKILL")
                     && !tells_of_taken_port(&why) =>
             {
-                return Err(Stop::Exit(why));
+                return Err(Stop::Violated(KEEPS_RUNNING, why));
             }
             Err(fault) => fault.to_string(),
             Ok(()) if !(self.goes_on)() => "the run was interrupted".to_owned(),
@@ -324,12 +327,24 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) async fn until<R>(
         &mut self,
         what: &str,
+        attempt: impl AsyncFnMut() -> Result<R, String>,
+    ) -> Result<R, Stop> {
+        self.require(RECOVERS, what, attempt).await
+    }
+
+    /// Like [`Self::until`], for another clause.
+    pub(super) async fn require<R>(
+        &mut self,
+        requirement: Requirement,
+        what: &str,
         mut attempt: impl AsyncFnMut() -> Result<R, String>,
     ) -> Result<R, Stop> {
         let mut deadline =
             Deadline::new(RECOVERY.max(self.nodes.as_ref().map_or(Duration::ZERO, Nodes::ready_timeout) / 2));
+        let statuses = scopeguard::guard(self.context.statuses.clone(), |statuses| statuses.throttle(false));
         loop {
             self.watch()?;
+            statuses.throttle(deadline.elapsed() > THROTTLE_AFTER);
             let cause = match timeout(ATTEMPT_MAX, attempt()).await {
                 Ok(Ok(result)) => return Ok(result),
                 Ok(Err(cause)) => cause,
@@ -340,7 +355,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 return Err(match expiry {
                     // Someone else's cluster may have faults of its own.
                     Expiry::Due if self.nodes.is_none() => Stop::Inconclusive(found),
-                    Expiry::Due => Stop::NoRecovery(found),
+                    Expiry::Due => Stop::Violated(requirement, found),
                     Expiry::Overloaded => Stop::Inconclusive(format!(
                         "{found}; the machine was overloaded, so run it again on a quieter one"
                     )),

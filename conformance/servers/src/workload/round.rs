@@ -11,7 +11,7 @@ use highwater_conformance_suite::targets::{Capability, Fault};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-use super::{Clusters, Context, Nemesis, Recorder, Statuses, Stop, Workload, schedule};
+use super::{Clusters, Context, Nemesis, RECOVERS, Recorder, Statuses, Stop, Workload, schedule};
 use crate::Launch;
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
@@ -130,7 +130,8 @@ async fn drive<W: Workload>(
 ) -> Result<(), Stop> {
     let statuses = context.statuses.clone();
     // Without a fault so far, there is nothing to recover from.
-    let before_faults = |stop| if let Stop::NoRecovery(why) = stop { Stop::Inconclusive(why) } else { stop };
+    let before_faults =
+        |stop| if let Stop::Violated(RECOVERS, why) = stop { Stop::Inconclusive(why) } else { stop };
     let workload = W::start(context, rng.fork(), nemesis).await.map_err(before_faults)?;
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
     nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;

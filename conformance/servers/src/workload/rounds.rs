@@ -173,15 +173,8 @@ impl Judge<'_> {
                         failure
                     });
             }
-            (None, Some(Stop::NoRecovery(found))) => {
-                report.failure = violated(
-                    "clients/recovery/1",
-                    found,
-                    "that the cluster serves again once all faults have ended",
-                );
-            }
-            (None, Some(Stop::Exit(found))) => {
-                report.failure = violated("clients/recovery/2", found, "that a node exits only when told to")
+            (None, Some(Stop::Violated((clause, expected), found))) => {
+                report.failure = violated(clause, found, expected)
             }
             (None, Some(Stop::Inconclusive(why))) => {
                 report.inconclusive = Some(format!("seed {}: {why}", self.seed))

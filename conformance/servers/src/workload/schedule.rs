@@ -8,7 +8,7 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
-use super::{Nemesis, Statuses, Stop, Workload};
+use super::{FAILS_OVER, Nemesis, Statuses, Stop, Workload};
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
 const FAILOVER: Duration = Duration::from_secs(12);
@@ -18,6 +18,9 @@ const STALLED: Duration = Duration::from_secs(8);
 
 /// How long a sequence waits for a message that its rule matches.
 const MATCH: Duration = Duration::from_secs(5);
+
+/// A response that was on its way when its node was lost has arrived by then.
+const IN_FLIGHT: Duration = Duration::from_millis(300);
 
 /// A third of the faults aim at the node with this role, if any has it.
 pub(super) const MAIN_ROLE: &str = "controller";
@@ -41,6 +44,8 @@ enum Sequence {
     QuickRestart,
     /// The leader is away until another is elected.
     Failover,
+    /// A node of a healthy cluster is away until the others serve its clients.
+    LostNode,
     /// The leader is cut off, and its clients are not.
     DeposedLeader,
     /// The leader dies with writes that it has not replicated.
@@ -69,6 +74,7 @@ enum Sequence {
 const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::QuickRestart, 1, &[Processes], 1),
     (Sequence::Failover, 1, &[], 1),
+    (Sequence::LostNode, 3, &[Processes], 2),
     (Sequence::DeposedLeader, 2, &[Links], 3),
     (Sequence::UnreplicatedTail, 2, &[Processes], 2),
     (Sequence::RepeatedFailover, 3, &[], 2),
@@ -85,6 +91,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
 struct Schedule<'a, 'n, W: Workload> {
     workload: &'a W,
     nemesis: &'a mut Nemesis<'n, W::Op>,
+    statuses: &'a Statuses,
     rng: Rng,
 }
 
@@ -102,7 +109,7 @@ pub(super) async fn run<W: Workload>(
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
     let possible: Vec<Sequence> =
         possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).collect();
-    let (mut schedule, mut next) = (Schedule { workload, nemesis, rng }, Vec::new());
+    let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng }, Vec::new());
     while Instant::now() < end {
         // Drawing without replacement gives a short round every kind of sequence.
         if next.is_empty() {
@@ -170,6 +177,18 @@ impl<W: Workload> Schedule<'_, '_, W> {
         }
     }
 
+    /// Unlike the other sequences, this one fails if nobody takes over.
+    async fn lose_node(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
+        self.await_health().await?;
+        let role = if self.rng.bool() { MAIN_ROLE } else { role };
+        let lost = self.workload.leaders().get(role).copied().unwrap_or(leader);
+        self.remove(&[lost], &[Processes, Processes, Pauses])?;
+        let (workload, statuses, since) = (self.workload, self.statuses, Instant::now() + IN_FLIGHT);
+        let served =
+            async || statuses.stalled_among(&workload.served_without(lost), since).map_or(Ok(()), Err);
+        self.nemesis.require(FAILS_OVER, &format!("the other nodes to serve without n{lost}"), served).await
+    }
+
     async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
         let Some(&(rule, cause)) = self.rng.choice(W::MESSAGE_FAULTS) else { return Ok(()) };
         self.nemesis.add_rule(
@@ -232,6 +251,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.await_failover(&role, leader).await?;
                 self.wait(1000).await?;
             }
+            Sequence::LostNode => self.lose_node(&role, leader).await?,
             Sequence::DeposedLeader => {
                 match self.rng.u8(..4) {
                     0 => self.nemesis.cut(&followers.iter().map(|to| (leader, *to)).collect::<Vec<_>>())?,

@@ -21,6 +21,7 @@ struct Shared {
     served: BTreeSet<String>,
     left_out: BTreeSet<String>,
     panic: Option<String>,
+    is_throttled: bool,
 }
 
 /// Clones share it.
@@ -79,19 +80,34 @@ impl Statuses {
         lock(&self.0).panic.clone()
     }
 
+    /// Slows the clients down, so that their load cannot be why a cluster takes long.
+    pub(super) fn throttle(&self, is_throttled: bool) {
+        lock(&self.0).is_throttled = is_throttled;
+    }
+
+    pub(super) fn is_throttled(&self) -> bool {
+        lock(&self.0).is_throttled
+    }
+
     /// Describes the first client that has succeeded before this time, but not since.
     pub(super) fn stalled_since(&self, time: Instant) -> Option<String> {
-        self.first(|succeeded| succeeded.is_some_and(|last| last < time))
+        self.first(|_, succeeded| succeeded.is_some_and(|last| last < time))
+    }
+
+    /// Like [`Self::stalled_since`], for some clients.
+    pub(super) fn stalled_among(&self, clients: &[String], time: Instant) -> Option<String> {
+        self.first(|client, succeeded| clients.contains(client) && succeeded.is_some_and(|last| last < time))
     }
 
     /// Describes the first client that has never succeeded.
     pub(super) fn never_served(&self) -> Option<String> {
-        self.first(|succeeded| succeeded.is_none())
+        self.first(|_, succeeded| succeeded.is_none())
     }
 
-    fn first(&self, is_so: impl Fn(Option<Instant>) -> bool) -> Option<String> {
+    fn first(&self, is_so: impl Fn(&String, Option<Instant>) -> bool) -> Option<String> {
         let shared = lock(&self.0);
-        let (client, status) = shared.clients.iter().find(|(_, status)| is_so(status.succeeded))?;
+        let (client, status) =
+            shared.clients.iter().find(|(client, status)| is_so(client, status.succeeded))?;
         Some(format!("{client}: {}", status.error.as_deref().unwrap_or("no response")))
     }
 }

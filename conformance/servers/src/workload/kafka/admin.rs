@@ -24,8 +24,8 @@ use crate::workload::recorder::lock;
 /// The names of these topics contain this.
 pub(super) const TEMPORARY: &str = "temporary-";
 
-/// How many of them exist at once, and how many partitions each gets.
-const TOPICS_MAX: usize = 3;
+/// How many of them each client has at once, and how many partitions each gets.
+const TOPICS_MAX: usize = 2;
 const PARTITIONS_MAX: i32 = 2;
 
 /// The first version of Produce and of Fetch that identifies topics by id, and the last of DeleteTopics that does not.
@@ -47,18 +47,22 @@ struct Admin {
     deleted: Option<NewTopic>,
     /// The names that are not used again.
     retired: BTreeSet<String>,
-    /// Makes names and values unique.
+    /// Makes its names and values unique.
     count: u32,
     /// The node that last made a change. With ZooKeeper only the controller can.
     node: Node,
 }
 
-pub(super) async fn run(mut client: Client) {
+/// A client that `follows_controller` still reaches a controller that has just been cut off.
+pub(super) async fn run(mut client: Client, follows_controller: bool) {
     let node = client.any_node();
     let mut admin =
         Admin { client, topics: VecDeque::new(), deleted: None, retired: BTreeSet::new(), count: 0, node };
+    let mut has_failed = false;
     loop {
         admin.client.pause(400).await;
+        let controller = lock(&admin.client.shared.view).controller();
+        admin.node = controller.filter(|_| follows_controller && !has_failed).unwrap_or(admin.node);
         admin.count += 1;
         let (what, result) = match admin.client.rng.u8(..8) {
             _ if admin.topics.is_empty() => ("CreateTopics", admin.create().await),
@@ -79,7 +83,8 @@ pub(super) async fn run(mut client: Client) {
             Ok(()) if what != "CreateTopics" => {}
             _ => admin.client.report(admin.node, what, &result),
         }
-        if result.is_err() {
+        has_failed = result.is_err();
+        if has_failed {
             admin.node = admin.client.any_node();
         }
     }
@@ -100,7 +105,7 @@ impl Admin {
         let config = BTreeMap::from([(SETTING.to_owned(), (SETTING_FROM + self.count).to_string())]);
         let (name, incarnation) = match self.deleted.take().filter(|_| has_ids) {
             Some(deleted) => (deleted.name, deleted.incarnation + 1),
-            None => (format!("{}{TEMPORARY}{}", client.shared.context.prefix, self.count), 0),
+            None => (format!("{}{TEMPORARY}{}-{}", client.shared.context.prefix, client.name, self.count), 0),
         };
         let topic = NewTopic { name, incarnation, partitions: 1, replicas, config };
         let id = create_topic(client, node, &topic).await?;

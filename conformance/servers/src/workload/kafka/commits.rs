@@ -17,6 +17,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str};
 
+use super::STANDALONE_GROUPS;
 use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
 use super::topics::Partition;
 use crate::application::{COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_COORDINATOR};
@@ -24,6 +25,10 @@ use crate::workload::recorder::lock;
 
 /// Longer than Kafka's `offsets.commit.timeout.ms`.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(7);
+
+pub(super) fn committer(number: usize) -> String {
+    format!("committer-{number}")
+}
 
 pub(super) fn standalone_group(client: &Client, number: usize) -> String {
     format!("{}offsets-{number}", client.shared.context.prefix)
@@ -116,14 +121,14 @@ pub(super) async fn commit(
     result
 }
 
-/// Fetches the offsets of partitions of one topic.
+/// Fetches the offsets of partitions of one topic. Returns whether any has one.
 pub(super) async fn fetch_offsets(
     client: &mut Client,
     node: Node,
     group: &str,
     partitions: &[Partition],
-) -> Result<(), Failure> {
-    let Some(first) = partitions.first() else { return Ok(()) };
+) -> Result<bool, Failure> {
+    let Some(first) = partitions.first() else { return Ok(false) };
     let topic = OffsetFetchRequestTopic {
         name: first.name.clone(),
         partition_indexes: partitions.iter().map(|one| one.index).collect(),
@@ -140,7 +145,7 @@ pub(super) async fn fetch_offsets(
         .map(|one| (one, client.begin(node, Op::OffsetFetch(operation(group, one)))))
         .collect();
     let response = client.ask(node, request, FETCH_ONE_GROUP, COMMIT_TIMEOUT).await;
-    let mut all = Ok(());
+    let mut all = Ok(false);
     for (partition, pending) in pending {
         let result = response.as_ref().map_err(Failure::clone).and_then(|response| {
             check(response.error_code)?;
@@ -160,7 +165,7 @@ pub(super) async fn fetch_offsets(
                 );
             }
         });
-        all = all.and(result.map(drop));
+        all = all.and_then(|any| Ok(result?.is_some() || any));
     }
     all
 }
@@ -237,5 +242,20 @@ pub(super) async fn standalone(mut client: Client, number: usize, partitions: Ar
             Err(failure) if loses_coordinator(&failure) => known = None,
             _ => {}
         }
+    }
+}
+
+/// Reads the offsets of the groups without members at one node, also while a commit waits there.
+pub(super) async fn watch(mut client: Client, node: Node, partitions: Arc<[Partition]>) {
+    for number in (1..=STANDALONE_GROUPS).cycle() {
+        client.pause(150).await;
+        let group = standalone_group(&client, number);
+        let result = match fetch_offsets(&mut client, node, &group, &partitions[..1]).await {
+            Err(failure) if failure.is_unsupported() => return,
+            // The node need not be the coordinator.
+            Err(Failure::Code(_)) => Ok(()),
+            result => result.map(drop),
+        };
+        client.report(node, "OffsetFetch", &result);
     }
 }

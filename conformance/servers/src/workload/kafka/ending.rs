@@ -1,21 +1,23 @@
 //! The end of a round: the groups settle, every node leads in turn, and everything is read from each.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP, Op};
+use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP, Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
+use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteGroupsRequest, FetchRequest, ListOffsetsRequest};
 
 use super::client::{Client, Failure, TIMEOUT};
 use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset};
 use super::producers::{Batch, produce};
 use super::readers::{FROM_FOLLOWERS, Position, fetch};
-use super::topics::{Partition, Policy};
+use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::{GROUPS, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members};
 use crate::workload::recorder::lock;
-use crate::workload::{Nemesis, Stop, Workload};
+use crate::workload::{DELETES_OFFSETS, Nemesis, Stop, Workload};
 
 /// How many of a partition's last leader epochs each leader is asked about.
 const EPOCHS_MAX: i32 = 30;
@@ -47,6 +49,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.add_temporary_topics();
     ending.nemesis.recovered();
     ending.write_last_records().await?;
+    ending.delete_topic_with_offsets().await?;
     ending.read_from_leaders().await?;
     ending.read_from_followers().await?;
     for node in ending.nemesis.all() {
@@ -63,29 +66,42 @@ impl Ending<'_, '_> {
         self.nemesis.until("the cluster to recover", async || self.kafka.health().await).await
     }
 
-    /// One member of each group dies without leaving. The others must end up with all partitions.
+    /// One member of each group dies without leaving, and the first group's coordinator restarts at that moment. The others must end
+    /// up with all partitions.
     async fn settle_groups(&mut self) -> Result<(), Stop> {
-        let shared = &self.kafka.shared;
+        let shared = Arc::clone(&self.kafka.shared);
         shared.is_ending.store(true, Relaxed);
-        let all: BTreeSet<String> = self
-            .partitions
-            .iter()
-            .filter(|one| one.topic == self.partitions[0].topic)
-            .map(Partition::to_string)
-            .collect();
         let mut groups = Vec::new();
         for group in 1..=GROUPS {
-            let mut names: Vec<String> = (1..=MEMBERS).map(|number| members::name(group, number)).collect();
-            names.retain(|name| shared.context.statuses.was_served(name));
-            let place = self.client.rng.usize(..MEMBERS);
-            if names.len() == MEMBERS {
-                self.kafka.writers[&names.swap_remove(place)].abort();
+            let names: Vec<String> = (1..=MEMBERS).map(|number| members::name(group, number)).collect();
+            if names.iter().all(|name| shared.context.statuses.was_served(name)) {
                 groups.push((members::group_name(&self.client, group), names));
             }
         }
+        self.await_owners(&groups).await?;
+        let coordinator = match groups.first() {
+            Some((group, _)) => commits::coordinator(&mut self.client, group).await.ok(),
+            None => None,
+        };
+        for (_, names) in &mut groups {
+            let assignments = lock(&shared.assignments);
+            names.sort_by_key(|name| assignments.get(name).map(|(_, partitions)| partitions.len()));
+            names.pop().inspect(|name| self.kafka.writers[name].abort());
+        }
+        if let Some(node) = coordinator.filter(|_| self.nemesis.can(Capability::Processes)) {
+            self.nemesis.kill(&[node])?;
+            self.nemesis.start(&[node])?;
+        }
+        self.await_owners(&groups).await
+    }
+
+    /// Waits until these members of each group are in one generation, and own all partitions.
+    async fn await_owners(&mut self, groups: &[(String, Vec<String>)]) -> Result<(), Stop> {
+        let subscribed = self.partitions.iter().filter(|one| one.topic == self.partitions[0].topic);
+        let all: BTreeSet<String> = subscribed.map(Partition::to_string).collect();
         for (group, names) in groups {
             let settled = async || {
-                let assignments = lock(&shared.assignments);
+                let assignments = lock(&self.kafka.shared.assignments);
                 let own: BTreeMap<_, _> = names.iter().map(|name| (name, assignments.get(name))).collect();
                 let generations: BTreeSet<_> =
                     own.values().map(|one| one.map(|(generation, _)| generation)).collect();
@@ -128,6 +144,50 @@ impl Ending<'_, '_> {
         Ok(())
     }
 
+    /// Kafka's coordinators miss a deletion while they load, so this is tried only without faults.
+    async fn delete_topic_with_offsets(&mut self) -> Result<(), Stop> {
+        let (client, context) = (&mut self.client, &self.kafka.shared.context);
+        if !context.statuses.was_served(&commits::committer(1)) {
+            return Ok(());
+        }
+        let name = format!("{}committed", context.prefix);
+        let topic = NewTopic { name, incarnation: 0, partitions: 1, replicas: 1, config: BTreeMap::new() };
+        let left_out = "deleting a topic that has committed offsets";
+        let id =
+            match at_any_node(client, async |client, node| create_topic(client, node, &topic).await).await {
+                Ok(id) => id,
+                Err(failure) => {
+                    client.leave_out(left_out, &failure);
+                    return Ok(());
+                }
+            };
+        let partition = [Partition::new(&topic.name, 0, id, 0, Policy::Nothing)];
+        let from = Membership { group: commits::standalone_group(client, 1), ..Membership::default() };
+        let commit = async || {
+            let node =
+                commits::coordinator(client, &from.group).await.map_err(|failure| failure.to_string())?;
+            let committed = commits::commit(client, node, &from, &partition[0]).await;
+            committed.map_err(|failure| format!("OffsetCommit at n{node}: {failure}"))
+        };
+        self.nemesis.until(&format!("a commit for {}", partition[0]), commit).await?;
+        let delete = async |client: &mut Client, node| admin::delete_topic(client, node, &partition[0]).await;
+        if let Err(failure) = at_any_node(client, delete).await {
+            client.leave_out(left_out, &failure);
+            return Ok(());
+        }
+        let is_gone = async || {
+            let node =
+                commits::coordinator(client, &from.group).await.map_err(|failure| failure.to_string())?;
+            match commits::fetch_offsets(client, node, &from.group, &partition).await {
+                Ok(false) | Err(Failure::Code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => Ok(()),
+                Ok(true) => Err(format!("n{node} still returns it for {}", from.group)),
+                Err(failure) => Err(format!("OffsetFetch at n{node}: {failure}")),
+            }
+        };
+        let what = format!("the committed offset of {} to be deleted with its topic", partition[0]);
+        self.nemesis.require(DELETES_OFFSETS, &what, is_gone).await
+    }
+
     /// Reads each partition from its leader, unless that node has been read as its leader, and all committed offsets.
     async fn read_from_leaders(&mut self) -> Result<(), Stop> {
         for (place, partition) in self.partitions.iter().enumerate() {
@@ -150,7 +210,7 @@ impl Ending<'_, '_> {
             .filter(|group| statuses.was_served(&members::name(*group, 1)))
             .map(|group| members::group_name(&self.client, group));
         let standalone =
-            (1..=STANDALONE_GROUPS).filter(|group| statuses.was_served(&format!("committer-{group}")));
+            (1..=STANDALONE_GROUPS).filter(|group| statuses.was_served(&commits::committer(*group)));
         let groups: Vec<String> = of_members
             .chain(standalone.map(|group| commits::standalone_group(&self.client, group)))
             .collect();
@@ -186,7 +246,7 @@ impl Ending<'_, '_> {
                     };
                     match result {
                         // A broker need not serve consumers as a follower. Its copy is read when it leads.
-                        Err(Failure::Code(highwater_wire::ErrorCode::NOT_LEADER_OR_FOLLOWER)) => Ok(()),
+                        Err(Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER)) => Ok(()),
                         result => result.map_err(|failure| failure.to_string()),
                     }
                 };
@@ -235,14 +295,8 @@ impl Ending<'_, '_> {
             .chain((1..=STANDALONE_GROUPS).map(|group| commits::standalone_group(&self.client, group)))
             .collect();
         for partition in self.partitions.iter().filter(|partition| partition.index == 0) {
-            let mut result = Ok(());
-            for node in self.nemesis.all() {
-                result = admin::delete_topic(&mut self.client, node, partition).await;
-                if result.is_ok() {
-                    break;
-                }
-            }
-            result.unwrap_or_else(|failure| {
+            let delete = async |client: &mut Client, node| admin::delete_topic(client, node, partition).await;
+            at_any_node(&mut self.client, delete).await.unwrap_or_else(|failure| {
                 self.client.leave_out(&format!("deleting the topic {}", partition.name), &failure)
             });
         }
@@ -255,6 +309,21 @@ impl Ending<'_, '_> {
         }
         Ok(())
     }
+}
+
+/// Tries each node until one succeeds. With ZooKeeper, only the controller changes topics.
+async fn at_any_node<T>(
+    client: &mut Client,
+    request: impl AsyncFn(&mut Client, Node) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let mut result = Err(Failure::Unsent("there is no node".to_owned()));
+    for node in client.shared.context.nodes() {
+        result = request(client, node).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
 }
 
 /// For a partition that no node lists.

@@ -29,7 +29,7 @@ use super::schedule::Cause;
 use super::{Context, Nemesis, Stop, Workload};
 use client::Client;
 use topics::{Partition, Policy};
-use view::View;
+use view::{OFFSETS_TOPIC, View};
 
 /// How many consumer groups there are, and members in each.
 const GROUPS: usize = 2;
@@ -84,12 +84,8 @@ impl Kafka {
 
     fn spawn_clients(&mut self) {
         let all = Arc::clone(&self.partitions);
-        for (number, partition) in
-            (1..).zip(all.iter().filter(|partition| partition.policy != Policy::Unclean))
-        {
-            self.spawn(format!("producer-{number}"), true, |client| {
-                producers::idempotent(client, partition.clone())
-            });
+        for (name, partition) in idempotent_producers(&all) {
+            self.spawn(name, true, |client| producers::idempotent(client, partition.clone()));
         }
         for node in self.shared.context.nodes() {
             self.spawn(format!("writer-{node}"), true, |client| {
@@ -105,7 +101,8 @@ impl Kafka {
         self.spawn("quorum".to_owned(), false, view::poll_controller);
         self.spawn("seeker".to_owned(), false, |client| readers::seek(client, Arc::clone(&all)));
         self.spawn("deleter".to_owned(), true, |client| lookups::delete_records(client, Arc::clone(&all)));
-        self.spawn("admin".to_owned(), true, admin::run);
+        self.spawn("admin-1".to_owned(), true, |client| admin::run(client, false));
+        self.spawn("admin-2".to_owned(), true, |client| admin::run(client, true));
         let subscribed: Arc<[Partition]> =
             all.iter().filter(|partition| partition.topic == all[0].topic).cloned().collect();
         for (group, number) in (1..=GROUPS).flat_map(|group| (1..=MEMBERS).map(move |number| (group, number)))
@@ -116,11 +113,22 @@ impl Kafka {
             });
         }
         for group in 1..=STANDALONE_GROUPS {
-            self.spawn(format!("committer-{group}"), true, |client| {
+            self.spawn(commits::committer(group), true, |client| {
                 commits::standalone(client, group, Arc::clone(&subscribed))
             });
         }
+        for node in self.shared.context.nodes() {
+            self.spawn(format!("offsets-{node}"), false, |client| {
+                commits::watch(client, node, Arc::clone(&subscribed))
+            });
+        }
     }
+}
+
+/// Their names, each with its partition.
+fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Partition)> {
+    let names = (1..).map(|number| format!("producer-{number}"));
+    names.zip(all.iter().filter(|partition| partition.policy != Policy::Unclean))
 }
 
 impl Workload for Kafka {
@@ -201,6 +209,17 @@ impl Workload for Kafka {
 
     async fn health(&self) -> Result<(), String> {
         view::health(&self.shared).await
+    }
+
+    fn served_without(&self, lost: Node) -> Vec<String> {
+        let view = lock(&self.shared.view);
+        let producers = idempotent_producers(&self.partitions)
+            .filter(|(_, partition)| view.survives(&partition.topic, partition.index, lost));
+        let has_coordinators = view.topic(OFFSETS_TOPIC).is_some_and(|topic| {
+            topic.partitions.keys().all(|index| view.survives(OFFSETS_TOPIC, *index, lost))
+        });
+        let committers = (1..=STANDALONE_GROUPS).filter(|_| has_coordinators).map(commits::committer);
+        producers.map(|(name, _)| name).chain(committers).collect()
     }
 
     async fn move_leaders(&self) {

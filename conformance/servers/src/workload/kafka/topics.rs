@@ -203,6 +203,10 @@ pub(super) async fn create(
         wanted.push(("min-isr-1", 2, most, 1, Policy::Nothing, None));
         wanted.push(("unclean", 2, 2, 1, Policy::Unclean, Some(("unclean.leader.election.enable", "true"))));
     }
+    // One lost node takes this one below its minimum, and leaves a controller to shrink its ISR.
+    if size > 2 {
+        wanted.push(("min-isr-all", 2, 2, 2, Policy::Nothing, None));
+    }
     if size > 1 && !context.has_wipes {
         wanted.push(("single", 1, 1, 1, Policy::Nothing, None));
     }

@@ -16,7 +16,7 @@ use crate::wire::describe_quorum;
 use crate::workload::recorder::lock;
 use crate::workload::schedule::MAIN_ROLE;
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The interval between two Metadata requests to a node.
 const POLL: Duration = Duration::from_millis(100);
@@ -75,6 +75,19 @@ impl View {
             all().filter(|(node, other)| node.failure.is_none() && other.leader == view.leader).count()
         };
         all().map(|(_, view)| view).max_by_key(|view| (view.epoch, agreeing(view)))
+    }
+
+    /// Whether a partition has enough replicas to be written without this node. Its ISR may have shrunk to that node just before it was lost.
+    pub(super) fn survives(&self, topic: &str, index: i32, lost: Node) -> bool {
+        let others = self.nodes.iter().filter(|(node, _)| **node != lost);
+        let mut views =
+            others.filter_map(|(_, view)| view.topics.get(topic)?.partitions.get(&index)).peekable();
+        views.peek().is_some()
+            && views.all(|view| view.replicas.len() >= 3 && view.isr.iter().any(|node| *node != lost))
+    }
+
+    pub(super) fn controller(&self) -> Option<Node> {
+        self.controller.map(|(node, _)| node)
     }
 
     pub(super) fn topic(&self, topic: &str) -> Option<&TopicView> {

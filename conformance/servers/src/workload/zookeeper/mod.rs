@@ -216,6 +216,11 @@ impl Workload for ZooKeeper {
         }
     }
 
+    fn served_without(&self, lost: Node) -> Vec<String> {
+        let others = self.context.nodes().into_iter().filter(|node| *node != lost);
+        others.map(|node| format!("writer{node}")).collect()
+    }
+
     async fn finish(mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         // Each new leader restarts the timeouts, so only a time without faults shows that live sessions are kept.
         nemesis.sleep(clients::MEDIUM * 3 / 2).await?;
