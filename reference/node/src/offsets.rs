@@ -174,31 +174,37 @@ fn newest<D: Disk>(
     if latest < 0 { Ok(None) } else { first_since(log, start, latest) }
 }
 
-/// Looks up a timestamp. The log judges a compressed batch by its header, which is misleading if the log
-/// starts inside it and its newer records are deleted.
+/// Looks up a timestamp. The log judges a compressed batch only by its header, so its records are searched here.
 fn first_since<D: Disk>(
     log: &Log<D>,
-    start: Offset,
+    mut start: Offset,
     timestamp: i64,
 ) -> Result<Option<TimestampOffset>, LogError> {
-    let found = log.offset_for_timestamp(timestamp)?;
-    if found.is_none_or(|found| found.offset != start) {
-        return Ok(found);
+    while let Some(found) = log.offset_for_timestamp_from(timestamp, start)? {
+        let bytes = log.read(found.offset, Offset::MAX, 1)?;
+        let batch = RecordBatch::parse(&bytes)?;
+        let header = batch.header();
+        if header.codec() == Codec::None {
+            return Ok(Some(found));
+        }
+        // A batch that cannot be read remains the answer, since a consumer that starts there misses nothing.
+        let Ok(payload) = decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX) else {
+            return Ok(Some(found));
+        };
+        for record in Records::new(header, &payload) {
+            let Ok(record) = record else { return Ok(Some(found)) };
+            if record.offset >= start && record.timestamp >= timestamp {
+                return Ok(Some(TimestampOffset {
+                    timestamp: record.timestamp,
+                    offset: record.offset,
+                    ..found
+                }));
+            }
+        }
+        // The log starts inside it, after its newer records.
+        start = header.end_offset();
     }
-    let bytes = log.read(start, Offset::MAX, 1)?;
-    let batch = RecordBatch::parse(&bytes)?;
-    let header = batch.header();
-    // A batch that cannot be decompressed remains the answer, since a consumer that starts there misses
-    // nothing.
-    if header.base_offset < start
-        && header.codec() != Codec::None
-        && let Ok(payload) = decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX)
-        && Records::new(header, &payload)
-            .all(|record| record.is_ok_and(|record| record.offset < start || record.timestamp < timestamp))
-    {
-        return log.offset_for_timestamp_from(timestamp, header.end_offset());
-    }
-    Ok(found)
+    Ok(None)
 }
 
 /// Returns the largest epoch in a leader's log at or below `epoch`, and its end offset. An epoch below all

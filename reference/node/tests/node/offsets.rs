@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::batch::BatchBuilder;
+use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_core::controller::ConfigResource;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_core::{EpochEnd, NO_EPOCH, NodeId, Offset};
@@ -52,6 +52,23 @@ fn offsets_are_found_by_time() {
     assert_eq!(at(OffsetAt::MaxTimestamp), found(400, 3));
     assert_eq!(at(OffsetAt::Latest), found(-1, 5));
     assert_eq!(at(OffsetAt::Earliest), found(-1, 0));
+}
+
+/// In one request, since a DeleteRecords could come before a second.
+#[test]
+fn offsets_are_found_by_time_inside_a_compressed_batch() {
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    for timestamps in [&[100, 500, 200, 300][..], &[250, 400]] {
+        let batch = highwater_compression::compressed(timed(timestamps).into(), Codec::Lz4).expect("a batch");
+        cluster.ask(1, batch_request(partition, Acks::All, 1_000, batch.into()));
+    }
+    for (start, since, timestamp, offset) in
+        [(0, 0, 100, 0), (0, 101, 500, 1), (2, 0, 200, 2), (2, 301, 400, 5)]
+    {
+        assert_eq!(deleted(cluster.ask(1, delete_request(partition, Some(start), 30_000))), Ok(start));
+        let found = listed(cluster.ask(1, offset_request(partition, OffsetAt::Timestamp(since))));
+        assert_eq!(found, Ok(Some(ListedOffset { timestamp, offset, leader_epoch: 0 })));
+    }
 }
 
 #[test]

@@ -2,13 +2,9 @@
 
 use std::collections::HashSet;
 
-use highwater_compression::DECOMPRESSED_MAX;
-use highwater_core::NO_EPOCH;
-use highwater_core::batch::{Codec, RecordBatch};
-use highwater_core::partition::{PartitionError, PartitionFetch};
+use highwater_core::partition::PartitionError;
 use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, ListOffsets, ListedOffset, OffsetAt,
-    OffsetQuery, OffsetReader, TopicPartition,
+    ClientRequest, ClientResponse, ListOffsets, OffsetAt, OffsetQuery, OffsetReader, TopicPartition,
 };
 use highwater_wire::messages::list_offsets::request::ListOffsetsPartition;
 use highwater_wire::messages::list_offsets::response::{
@@ -17,8 +13,7 @@ use highwater_wire::messages::list_offsets::response::{
 use highwater_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Call, Context, Handled, ResponseAction, WRONG_TYPE};
-use crate::runtime::Stopped;
+use super::{Call, Handled, ResponseAction, WRONG_TYPE};
 
 /// The replica ids of clients, and of tools that may query any replica.
 const CLIENT: i32 = -1;
@@ -66,14 +61,13 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     let named =
         named.flat_map(|topic| topic.partitions.iter().map(|each| (&topic.name, each.partition_index)));
     let repeated: HashSet<_> = named.filter(|key| !seen.insert(*key)).collect();
-    let (mut queries, mut ats, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut queries, mut parts) = (Vec::new(), Vec::new());
     for (topic, id) in request.topics.iter().zip(ids) {
         for partition in &topic.partitions {
             let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
             let requested = offset_query(call.header.version, partition, id, is_repeated);
             if let Some(at) = requested.query() {
                 let leader_epoch = partition.current_leader_epoch;
-                ats.push(at);
                 let partition = TopicPartition { topic: id, partition: partition.partition_index };
                 queries.push(OffsetQuery { partition, leader_epoch, at });
             }
@@ -86,14 +80,9 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
         _ => OffsetReader::Replica,
     };
     let requested = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
-    let ClientResponse::ListOffsets(mut found) = call.context.node.ask(requested).await? else {
+    let ClientResponse::ListOffsets(found) = call.context.node.ask(requested).await? else {
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
-    for ((partition, found), at) in found.iter_mut().zip(ats) {
-        if let Ok(Some(found)) = found {
-            *found = exact(call.context, *partition, at, *found).await?;
-        }
-    }
     let (mut found, mut parts) = (found.into_iter().map(|(_, found)| found), parts.into_iter());
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
@@ -144,48 +133,6 @@ fn offset_query(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_
         }
         timestamp => Lookup::Node(OffsetAt::Timestamp(timestamp)),
     }
-}
-
-/// Finds the exact record within the compressed batch that the node found. The node's search does not
-/// decompress.
-async fn exact(
-    context: &Context,
-    partition: TopicPartition,
-    at: OffsetAt,
-    found: ListedOffset,
-) -> Result<ListedOffset, Stopped> {
-    let since = match at {
-        OffsetAt::Timestamp(timestamp) => timestamp,
-        OffsetAt::MaxTimestamp => found.timestamp,
-        OffsetAt::Earliest | OffsetAt::Latest => return Ok(found),
-    };
-    let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset: found.offset, last_epoch: NO_EPOCH };
-    let partitions = vec![FetchPartition { partition, fetch, max_bytes: 1 }];
-    let fetch = Fetch { reader: FetchReader::Debug, max_wait_ms: 0, min_bytes: 0, max_bytes: 1, partitions };
-    let ClientResponse::Fetch(mut fetched) = context.node.ask(ClientRequest::Fetch(fetch)).await? else {
-        return Ok(found);
-    };
-    let Some(bytes) = fetched.pop().map(|fetched| fetched.records) else { return Ok(found) };
-    let opened = tokio::task::spawn_blocking(move || first_since(&bytes, found, since)).await;
-    // If the records are unreadable or too large, answer with the start of the batch. No earlier record is as
-    // new.
-    Ok(opened.ok().flatten().unwrap_or(found))
-}
-
-/// The first record of a compressed batch that is at or after the found offset and not older than `since`.
-fn first_since(bytes: &[u8], found: ListedOffset, since: i64) -> Option<ListedOffset> {
-    let codec = RecordBatch::parse(bytes).ok()?.header().codec();
-    if codec == Codec::None {
-        return None;
-    }
-    let batch = highwater_compression::readable(bytes, codec, true, DECOMPRESSED_MAX).ok()?;
-    let records = RecordBatch::parse(&batch).ok()?;
-    let record = records
-        .records()
-        .ok()?
-        .map_while(Result::ok)
-        .find(|record| record.offset >= found.offset && record.timestamp >= since)?;
-    Some(ListedOffset { timestamp: record.timestamp, offset: record.offset, ..found })
 }
 
 fn error_code(call: Call<'_>, name: &Str, error: PartitionError) -> ErrorCode {
