@@ -44,6 +44,11 @@ def main():
         subprocess.run(["javac", "-cp", f"{lib}/*", "-d", work, Path(__file__).parent / "Clients.java"], check=True)
         ensemble.start()
         ensemble.serving()
+        # Curator would create a container, which the leader could delete while the trees are compared.
+        one = client(ensemble.hosts())
+        one.ensure_path("/latch")
+        one.stop()
+        one.close()
         for arguments in (["surface", ensemble.hosts()], ["edges", ensemble.hosts()], ["latch", ensemble.hosts(), "/latch"]):
             subprocess.run([*java, "Clients", *arguments], check=True, timeout=120)
 
