@@ -19,6 +19,8 @@ pub mod network;
 mod owners;
 mod process;
 pub mod proxy;
+#[cfg(target_os = "linux")]
+mod sock_diag;
 mod tree;
 
 pub use guard::Scratch;

@@ -23,20 +23,22 @@ pub struct Owners {
 impl UnwindSafe for Owners {}
 impl RefUnwindSafe for Owners {}
 
-/// All sockets, by their own and their peer's address, each with the node that owns it.
+/// The sockets at one time.
 #[derive(Debug)]
 struct Scan {
     began: Instant,
-    owners: BTreeMap<(SocketAddr, SocketAddr), Option<i32>>,
+    /// The inodes of all sockets, by their own and their peer's address. Empty if the kernel can look up a single one.
+    inodes: BTreeMap<(SocketAddr, SocketAddr), u64>,
+    /// The node that has each inode open.
+    nodes: BTreeMap<u64, i32>,
 }
 
 impl Scan {
-    fn new(trees: &BTreeMap<i32, Tree>) -> Self {
-        let (began, all) = (Instant::now(), sockets("self"));
+    fn new(trees: &BTreeMap<i32, Tree>, needs_inodes: bool) -> Self {
+        let (began, all) = (Instant::now(), if needs_inodes { sockets("self") } else { Vec::new() });
         let of_node = |(node, tree): (&i32, &Tree)| tree.sockets().into_iter().zip(std::iter::repeat(*node));
-        let nodes: BTreeMap<u64, i32> = trees.iter().flat_map(of_node).collect();
-        let owners = all.iter().map(|one| ((one.local, one.remote), nodes.get(&one.inode).copied()));
-        Self { began, owners: owners.collect() }
+        let inodes = all.iter().map(|one| ((one.local, one.remote), one.inode)).collect();
+        Self { began, inodes, nodes: trees.iter().flat_map(of_node).collect() }
     }
 }
 
@@ -54,6 +56,10 @@ impl Owners {
 
     /// The node that owns the socket with these two addresses, which has existed since `since`.
     pub(crate) async fn of(&self, ends: (SocketAddr, SocketAddr), mut since: Instant) -> Option<i32> {
+        #[cfg(target_os = "linux")]
+        let inode = crate::sock_diag::inode(ends);
+        #[cfg(not(target_os = "linux"))]
+        let inode: Option<u64> = None;
         for _ in 0..SCANS {
             let mut latest = self.latest.clone().lock_owned().await;
             if latest.as_ref().is_none_or(|scan| scan.began <= since) {
@@ -63,14 +69,14 @@ impl Owners {
                 }
                 // The thread keeps the lock, even if this connection ends meanwhile.
                 let scan = move || {
-                    *latest = Some(Scan::new(&trees));
+                    *latest = Some(Scan::new(&trees, inode.is_none()));
                     latest
                 };
                 latest = tokio::task::spawn_blocking(scan).await.ok()?;
             }
             let scan = latest.as_ref()?;
-            match scan.owners.get(&ends) {
-                Some(owner) => return *owner,
+            match inode.or_else(|| scan.inodes.get(&ends).copied()) {
+                Some(inode) => return scan.nodes.get(&inode).copied(),
                 None => since = scan.began,
             }
         }
