@@ -10,6 +10,8 @@ pub(crate) struct Faults {
     absences: BTreeMap<Node, Vec<(Time, Time, usize)>>,
     /// When each node may have been ending or starting: from and until. Sorted.
     restarts: BTreeMap<Node, Vec<(Time, Time)>>,
+    /// The start and end of every fault and repair. Sorted.
+    changes: Vec<(Time, Time)>,
     /// The start of the last `recovered`, unless anything but a clean restart follows it.
     pub(crate) recovered: Option<Time>,
 }
@@ -23,6 +25,7 @@ impl Faults {
         for (at, operation, fault) in all {
             let (action, start, end) =
                 (fault.action, operation.start, operation.end.unwrap_or(operation.start));
+            faults.changes.push((start, end));
             match action {
                 Action::Recovered => faults.recovered = Some(start),
                 Action::Stop | Action::Start => {}
@@ -56,14 +59,20 @@ impl Faults {
     /// Whether a node may have restarted within this time. An unknown node may always have.
     pub(crate) fn may_restart(&self, node: Option<Node>, from: Time, until: Time) -> bool {
         let Some(node) = node else { return true };
-        let restarts = self.restarts.get(&node).map_or(&[][..], Vec::as_slice);
-        restarts[..restarts.partition_point(|(start, _)| *start <= until)]
-            .last()
-            .is_some_and(|(_, end)| *end >= from)
+        self.restarts.get(&node).is_some_and(|restarts| overlap(restarts, from, until))
+    }
+
+    /// Whether any fault began or ended within this time.
+    pub(crate) fn change(&self, from: Time, until: Time) -> bool {
+        overlap(&self.changes, from, until)
     }
 
     /// Whether the cluster had recovered for good at this time.
     pub(crate) fn is_recovered(&self, time: Time) -> bool {
         self.recovered.is_some_and(|since| since <= time)
     }
+}
+
+fn overlap(sorted: &[(Time, Time)], from: Time, until: Time) -> bool {
+    sorted[..sorted.partition_point(|(start, _)| *start <= until)].last().is_some_and(|(_, end)| *end >= from)
 }

@@ -230,7 +230,11 @@ pub(crate) fn tell<T: Protocol>(
     steps.sort_by_key(|(time, _)| *time);
     if let Some((_, events)) = steps.last_mut() {
         let last = anomaly.operations.iter().map(|at| &all[*at]).max_by_key(|one| one.end);
-        events.extend(notes(last.map_or(0, |last| lanes.client(&last.client)), Mark::Expire, &anomaly.found));
+        events.extend(notes(
+            last.map_or(0, |last| lanes.client(&last.client)),
+            Mark::Expire,
+            &format!("violates {}", anomaly.clause),
+        ));
     }
 
     let (origin, faults) = (origin(all), in_order(all, faults(all)));
@@ -246,7 +250,7 @@ pub(crate) fn tell<T: Protocol>(
         claim: format!("workload-{}", T::NAME),
         kind: "always".to_owned(),
         clause: anomaly.clause.to_owned(),
-        summary: anomaly.expected.clone(),
+        summary: format!("{}. Instead, {}.", anomaly.expected, anomaly.found),
         command: command.to_owned(),
         lanes: lanes.all(),
         start: lanes.scene(all, &faults, first),

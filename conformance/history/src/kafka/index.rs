@@ -89,6 +89,8 @@ pub(super) struct Register<'a> {
 pub(super) struct GroupOperations<'a> {
     pub(super) joins: All<'a, Membership>,
     pub(super) syncs: All<'a, Membership>,
+    pub(super) heartbeats: All<'a, Membership>,
+    pub(super) leaves: All<'a, Membership>,
     pub(super) commits: All<'a, Commit>,
     pub(super) registers: BTreeMap<(&'a str, i32), Register<'a>>,
 }
@@ -139,7 +141,8 @@ impl<'a> Index<'a> {
             Op::DeleteTopic(op) => file!(topics[&op.topic].deletions, op),
             Op::JoinGroup(op) => file!(groups[&op.group].joins, op),
             Op::SyncGroup(op) => file!(groups[&op.group].syncs, op),
-            Op::Heartbeat(_) => {}
+            Op::Heartbeat(op) => file!(groups[&op.group].heartbeats, op),
+            Op::LeaveGroup(op) => file!(groups[&op.group].leaves, op),
             Op::OffsetCommit(op) | Op::OffsetDelete(op) | Op::OffsetFetch(op) => {
                 let (group, seen) = (self.groups.entry(&op.group).or_default(), Seen { at, line, op });
                 let register = group.registers.entry((&op.topic, op.partition)).or_default();
@@ -153,7 +156,7 @@ impl<'a> Index<'a> {
             Op::InitProducerId(op) => {
                 self.producer_ids.extend(op.producer_id.filter(|_| line.is_ok()).map(|id| (at, id)))
             }
-            Op::Fault(_) | Op::LeaveGroup(_) => {}
+            Op::Fault(_) => {}
         }
     }
 }

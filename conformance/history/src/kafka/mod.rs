@@ -79,7 +79,7 @@ fields! {
     Membership {
         group: String;
         member: String, instance: Option<String>, generation: Option<i32>, assignments: BTreeMap<String, Vec<String>>,
-        assignment: Vec<String>,
+        assignment: Vec<String>, subscription: Vec<String>, timeout: Option<u32>,
     }
     Commit {
         group: String, topic: String, partition: i32;

@@ -84,6 +84,8 @@ const FIRST: &str = "producer={'id':7,'epoch':0,'sequence':0}";
 const SECOND: &str = "producer={'id':7,'epoch':0,'sequence':1}";
 const THIRD: &str = "producer={'id':7,'epoch':0,'sequence':2}";
 const LEADS: &str = "0 n1 ok metadata leader=1 leader_epoch=0 replicas=[1,2,3] isr=[1,2,3]";
+const JOINED: &str = "1 n1 ok join-group member=a generation=2 timeout=1000; 2 n1 ok offset-commit member=a generation=2 offset=1";
+const EVICTED: &str = "failed:UNKNOWN_MEMBER_ID heartbeat member=a generation=2";
 const MIN_ISR: &str = "0 n1 ok create-topic config={'min.insync.replicas':'2'}";
 
 /// The check that must be the first to fail, and the history.
@@ -122,6 +124,7 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("records_keep_their_timestamps", "1 n1 ok produce [a+5] offset=0; 2 n1 ok fetch [a@0+6] offset=0"),
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9 b+5 c+9] offset=0; 2 n1 ok list-offsets timestamp=6 offset=2"),
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9] offset=0; 2 n1 ok list-offsets timestamp=6"),
+        ("lookups_find_the_first_record", "LEADS; 1 n1 kill; 2 n1 start; 3 n1 ok produce [a+9] offset=0; 4 n1 ok list-offsets timestamp=6"),
         ("largest_timestamp_is_found", "1 n1 ok produce [a+9 b+5] offset=0; 2 n1 recovered; 3 n1 ok list-offsets timestamp=-3 offset=1"),
         ("leader_epochs_follow_the_log", "1 n1 ok produce [a b] offset=0; 2 n1 ok fetch [a@0/2 b@1/1] offset=0"),
         (
@@ -149,6 +152,14 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("latest_commit_is_returned", "1 n1 ok offset-commit offset=1; 2 n1 ok offset-delete; 3 n1 recovered; 4 n2 ok offset-fetch offset=1"),
         ("latest_commit_is_returned", "1 n1 ok offset-commit offset=1; 2 n1 unknown offset-commit offset=2; 3 n1 ok offset-fetch offset=2; 4 n1 ok offset-fetch offset=1"),
         ("generations_never_decrease", "1 n1 ok sync-group member=a generation=2; 2 n1 ok sync-group member=b generation=1"),
+        ("unknown_generations_cannot_commit", "JOINED; 3 n1 ok offset-commit member=a generation=3 offset=5"),
+        ("members_that_left_cannot_commit", "JOINED; 3 n1 ok leave-group member=a; 4 n1 ok offset-commit member=a generation=2 offset=5"),
+        ("older_generations_are_told_to_rejoin", "JOINED; 3 n1 ok heartbeat member=a generation=1; 4 n1 ok offset-commit member=a generation=2 offset=5"),
+        ("heartbeats_keep_a_member", "JOINED; 3 n1 ok heartbeat member=a generation=2; 5 n1 EVICTED"),
+        (
+            "new_subscription_starts_a_rebalance",
+            "1 n1 ok sync-group member=a generation=2 subscription=['t']; 2 n1 ok join-group member=a generation=2 subscription=['t','u']",
+        ),
         ("producer_ids_are_unique", "1 n1 ok init-producer-id producer_id=7; 2 n2 ok init-producer-id producer_id=7"),
         ("topic_changes_stay", "1 n1 ok create-topic partitions=1; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'u':1}"),
         ("topic_changes_stay", "1 n1 ok create-topic; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=u; 4 n2 ok list-topics topics={'t':1,'u':1}"),
@@ -169,6 +180,8 @@ fn expanded(text: &str) -> String {
         ("SECOND", SECOND),
         ("THIRD", THIRD),
         ("LEADS", LEADS),
+        ("JOINED", JOINED),
+        ("EVICTED", EVICTED),
         ("MIN_ISR", MIN_ISR),
     ];
     names.iter().fold(text.to_owned(), |text, (name, lines)| text.replace(name, lines))
@@ -228,6 +241,18 @@ fn what_kafka_permits_is_no_anomaly() {
             "a static member restarts",
             "1 n1 ok sync-group member=a instance=i generation=1 assignment=['t-0']; 2 n1 ok sync-group member=b instance=i generation=1 assignment=['t-0']",
         ),
+        ("the next coordinator knows a member that left", "JOINED; 3 n1 ok leave-group member=a; 4 n2 ok offset-commit member=a generation=2 offset=5"),
+        (
+            "a restarted coordinator's heartbeat",
+            "JOINED; 3 n1 kill; 4 n1 start; 5 n1 ok heartbeat member=a generation=1; 6 n1 ok offset-commit member=a generation=2 offset=5",
+        ),
+        ("a slow heartbeat", "JOINED; 3 n1 ok heartbeat member=a generation=2; 5-600000 n1 EVICTED"),
+        ("a member commits and misses the rebalance", "JOINED; 5 n1 EVICTED"),
+        ("a member ignores the rebalance", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 failed:REBALANCE_IN_PROGRESS heartbeat member=a generation=2; 5 n1 EVICTED"),
+        ("a member has left", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 unknown leave-group member=a; 5 n1 EVICTED"),
+        ("a fault between heartbeats", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 kill; 5 n1 EVICTED"),
+        ("a follower rejoins unchanged", "1 n1 ok sync-group member=a generation=2 subscription=['t']; 2 n1 ok join-group member=a generation=2 subscription=['t']"),
+        ("a restarted follower truncated a segment", "LEADS; 1 n2 kill; 2 n2 start; 3 n2 ok produce [a+9] offset=0; 4 n2 ok list-offsets timestamp=6"),
         ("a node lags", "1 n1 ok create-topic; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'t':1}"),
     ] {
         assert_eq!(history(&expanded(text)).check().anomalies, [], "{why}");

@@ -10,7 +10,7 @@ use crate::kafka::{Commit, words};
 use crate::operation::{NEVER, Node, Time};
 
 /// A node cannot be deposed, catch up and become the coordinator again within this time.
-const SECOND: Time = 1_000_000;
+pub(super) const SECOND: Time = 1_000_000;
 
 type Value<'a> = Option<(i64, &'a str)>;
 

@@ -185,7 +185,7 @@ pub(super) fn replaced_static_members_cannot_commit(_: &Index<'_>, group: &Group
 }
 
 /// A deposed coordinator still responds to these requests, so each node is held only to what it said itself.
-/// Heartbeats show nothing: while a coordinator loads, it accepts them all.
+/// Heartbeats are left out: while a coordinator loads, it accepts them all.
 pub(super) fn generations_never_decrease(_: &Index<'_>, group: &GroupOperations<'_>) -> Checked {
     let nodes: BTreeSet<Node> = group.syncs.iter().filter_map(|sync| sync.node).collect();
     let of_node =

@@ -2,6 +2,7 @@
 
 mod commits;
 mod groups;
+mod members;
 mod metadata;
 mod offsets;
 mod producers;
@@ -48,8 +49,13 @@ const OF_GROUPS: Table<fn(&Index<'_>, &GroupOperations<'_>) -> Checked> = table!
     "clients/group/4" => groups::older_generations_cannot_commit,
     "clients/group/4" => groups::only_members_can_commit,
     "clients/group/4" => groups::replaced_static_members_cannot_commit,
+    "clients/group/4" => members::unknown_generations_cannot_commit,
+    "clients/group/4" => members::members_that_left_cannot_commit,
     "clients/group/1" => commits::latest_commit_is_returned,
     "clients/group/5" => groups::generations_never_decrease,
+    "clients/group/7" => members::older_generations_are_told_to_rejoin,
+    "clients/group/7" => members::heartbeats_keep_a_member,
+    "clients/group/8" => members::new_subscription_starts_a_rebalance,
 ];
 
 const OF_CLUSTERS: Table<fn(&Index<'_>) -> Checked> = table![

@@ -196,9 +196,7 @@ pub(super) fn lookups_find_the_first_record(log: &Log<'_>) -> Checked {
                 has >= time && lookup.op.found_timestamp.is_none_or(|found| found == has),
                 [entry.read, lookup] at entry.offset,
                 "the first record at or after that time, with its timestamp",
-                "{} gave offset {} of {log} for the time {time}, whose record has the timestamp {has}",
-                lookup.place(),
-                entry.offset
+                "{} gave offset {} of {log} for the time {time}{}, but its record has the timestamp {has}", lookup.place(), entry.offset, lookup.op.found_timestamp.map(|found| format!(", with the timestamp {found}")).unwrap_or_default()
             );
         }
         let end = log.end_offsets.get(&lookup.at);
@@ -206,6 +204,12 @@ pub(super) fn lookups_find_the_first_record(log: &Log<'_>) -> Checked {
             Some(offset) => offset,
             // Kafka looks in one segment only, whose matching records may be gone.
             None if log.settings.is_compacted || deleted > 0 => continue,
+            // It may also look in a segment that it truncated after a restart, and that has lost its largest timestamp.
+            None if log.faults.may_restart(lookup.node, 0, lookup.ended())
+                && log.leaders.values().any(|view| view.op.leader != lookup.node) =>
+            {
+                continue;
+            }
             None => end.map_or(0, |end| end.offset),
         };
         let from = records.partition_point(|(largest, entry)| *largest < time || entry.offset < deleted);

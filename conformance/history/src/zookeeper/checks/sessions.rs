@@ -214,8 +214,9 @@ pub(super) fn silent_sessions_expire(Facts { index, zxids, .. }: &Facts<'_>) -> 
             continue;
         };
         // A new leader restarts the timeout, and the end of a fault may deliver an old request.
-        let calm = index.last_fault(line.ended()).map(|(_, end)| end).max(zxids.first_seen(epoch(zxid)));
-        let from = calm.unwrap_or(0).max(index.lines[abandon].start);
+        let stable_since =
+            index.last_fault(line.ended()).map(|(_, end)| end).max(zxids.first_seen(epoch(zxid)));
+        let from = stable_since.unwrap_or(0).max(index.lines[abandon].start);
         let writes = lasting(zxids.progress.within(from, line.start), timeout + LATE.max(*timeout));
         let Some(writes @ [first, .., last]) = writes else { continue };
         let seen = zxids.seen_before(from + 1).map(|(_, at)| at);
