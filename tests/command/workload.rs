@@ -36,6 +36,7 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     let forgetful = "rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties";
     let printed = on_one_broker(1, &home, forgetful, &["--svg", "lost.svg"]);
     contains(&printed, &["kill n1", "Produce plain-", "isr/safety/3", "highwater-kafka-seed-1.cut.jsonl"]);
+    contains(&printed, &["also violates clients/"]);
     let picture = fs::read_to_string(home.join("lost.svg")).expect("a picture");
     roxmltree::Document::parse(&picture).expect("SVG");
     contains(&picture, &["is killed", "Produce"]);

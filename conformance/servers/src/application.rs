@@ -60,13 +60,17 @@ fn no_partition() -> Fault {
     Fault::InDoubt("the response names no partition".to_owned())
 }
 
-/// Version 0 of the consumer protocol: a subscription to one topic, or an assignment of these of its partitions.
-pub(crate) fn consumer_protocol(topic: &str, assigned: Option<&[i32]>) -> Bytes {
-    let length = i16::try_from(topic.len()).unwrap_or(i16::MAX).to_be_bytes();
+/// Version 0 of the consumer protocol: a subscription to these topics, or an assignment of these partitions of each.
+pub(crate) fn consumer_protocol(topics: &[&str], assigned: Option<&[i32]>) -> Bytes {
     let counted = assigned.iter().flat_map(|all| [all.len() as i32].into_iter().chain(all.iter().copied()));
     let partitions: Vec<u8> = counted.flat_map(i32::to_be_bytes).collect();
-    // Starts with the version and a count of one, and ends with empty user data.
-    [&[0, 0, 0, 0, 0, 1], &length[..], topic.as_bytes(), &partitions, &[0; 4]].concat().into()
+    let entry = |topic: &&str| {
+        [&i16::try_from(topic.len()).unwrap_or(i16::MAX).to_be_bytes(), topic.as_bytes(), &partitions]
+            .concat()
+    };
+    let entries: Vec<u8> = topics.iter().flat_map(entry).collect();
+    // Starts with the version, and ends with empty user data.
+    [&[0, 0], &(topics.len() as i32).to_be_bytes()[..], &entries, &[0; 4]].concat().into()
 }
 
 impl Cluster {
@@ -232,7 +236,7 @@ impl Groups for Cluster {
             protocol_type: PROTOCOL_TYPE,
             protocols: vec![JoinGroupRequestProtocol {
                 name: ASSIGNOR,
-                metadata: consumer_protocol(&topic, None),
+                metadata: consumer_protocol(&[&topic], None),
             }],
             ..Default::default()
         };
@@ -243,7 +247,7 @@ impl Groups for Cluster {
         }
         check(answer.error_code)?;
         let member = Membership { id: answer.member_id.to_string(), generation: answer.generation_id };
-        self.sync(node, group, &member, Some(consumer_protocol(&topic, Some(&[0]))))?;
+        self.sync(node, group, &member, Some(consumer_protocol(&[&topic], Some(&[0]))))?;
         Ok(member)
     }
 

@@ -115,6 +115,17 @@ impl Tree {
         Duration::from_millis(10 * self.members().into_iter().filter_map(ticks).sum::<u64>())
     }
 
+    /// How long their current threads have waited for a core. `None` if the kernel does not say.
+    pub fn run_delay(&self) -> Option<Duration> {
+        let threads =
+            |member: Member| fs::read_dir(format!("/proc/{}/task", member.pid)).into_iter().flatten();
+        let nanoseconds = |thread: fs::DirEntry| {
+            fs::read_to_string(thread.path().join("schedstat")).ok()?.split(' ').nth(1)?.parse::<u64>().ok()
+        };
+        let sum: u64 = self.members().into_iter().flat_map(threads).flatten().filter_map(nanoseconds).sum();
+        (sum > 0).then(|| Duration::from_nanos(sum))
+    }
+
     /// Their resident memory, in bytes.
     pub fn memory(&self) -> u64 {
         let kilobytes = |member: Member| {

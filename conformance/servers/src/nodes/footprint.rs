@@ -32,6 +32,11 @@ impl Nodes {
         }
     }
 
+    /// How long each running node and service has waited for a core so far.
+    pub(crate) fn run_delays(&self) -> Option<Vec<Duration>> {
+        self.processes.values().map(|process| process.tree().run_delay()).collect()
+    }
+
     /// A port or a file that the process has open, and that the suite did not give it.
     fn shared_by(&self, who: ProcessRef, process: &Process) -> Option<String> {
         let name = label(&self.launch, who);

@@ -10,6 +10,9 @@ pub(super) const POLL: Duration = Duration::from_millis(40);
 /// A wait ends at the latest after this many times its limit.
 const SLOWDOWN_MAX: u32 = 3;
 
+/// Reading the run delays scans all processes.
+const RUN_DELAY_INTERVAL: Duration = Duration::from_secs(2);
+
 /// One look at the machine's load stands for at most this long.
 const SAMPLE_MAX: Duration = Duration::from_secs(3);
 
@@ -27,23 +30,43 @@ pub(super) struct Deadline {
     began: Instant,
     counted: Duration,
     sampled: Instant,
+    /// When the servers' run delays were last read, and what they were.
+    run_delays: (Instant, Option<Vec<Duration>>),
+    /// See [`starvation`].
+    starvation: Option<f64>,
 }
 
 impl Deadline {
     pub(super) fn new(limit: Duration) -> Self {
-        Self { limit, began: Instant::now(), counted: Duration::ZERO, sampled: Instant::now() }
+        let now = Instant::now();
+        Self {
+            limit,
+            began: now,
+            counted: Duration::ZERO,
+            sampled: now,
+            run_delays: (now, None),
+            starvation: None,
+        }
     }
 
     pub(super) fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// Waits for one polling interval.
-    pub(super) async fn wait(&mut self) -> Result<(), Expiry> {
+    /// Waits for one polling interval. `run_delays` says how long each server has waited for a core so far.
+    pub(super) async fn wait(
+        &mut self,
+        run_delays: impl FnOnce() -> Option<Vec<Duration>>,
+    ) -> Result<(), Expiry> {
+        if self.run_delays.0.elapsed() >= RUN_DELAY_INTERVAL {
+            let (then, earlier) = std::mem::replace(&mut self.run_delays, (Instant::now(), run_delays()));
+            let both = earlier.zip(self.run_delays.1.as_ref());
+            self.starvation = both.and_then(|(earlier, now)| starvation(&earlier, now, then.elapsed()));
+        }
         let before = Instant::now();
         sleep(POLL).await;
         // A late timer also shows a CPU quota or a suspended machine, which the load does not.
-        let slowdown = load().max(before.elapsed().div_duration_f64(POLL));
+        let slowdown = load(self.starvation).max(before.elapsed().div_duration_f64(POLL));
         let passed = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         self.count(passed, slowdown, self.elapsed())
     }
@@ -58,19 +81,39 @@ impl Deadline {
     }
 }
 
+/// How many times slower the worst served of the servers can have been for lack of a core. `None` if there is no such limit, or if
+/// threads have ended.
+fn starvation(earlier: &[Duration], now: &[Duration], passed: Duration) -> Option<f64> {
+    let waits: Option<Vec<Duration>> =
+        now.iter().zip(earlier).map(|(now, earlier)| now.checked_sub(*earlier)).collect();
+    let longest = waits.filter(|_| now.len() == earlier.len())?.into_iter().max()?;
+    (longest < passed).then(|| passed.div_duration_f64(passed - longest))
+}
+
 /// How many other threads per core want a core, plus how many wait for a disk. 0 without Linux's `/proc`.
-fn load() -> f64 {
+/// The first counts only up to the servers' own `starvation`, so a busy machine does not excuse a server that hangs.
+fn load(starvation: Option<f64>) -> f64 {
     let text = std::fs::read_to_string("/proc/stat").unwrap_or_default();
     let count = |name: &str| {
         text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0.0)
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (count("procs_running") - 1.0) / cores as f64 + count("procs_blocked")
+    ((count("procs_running") - 1.0) / cores as f64).min(starvation.unwrap_or(f64::MAX))
+        + count("procs_blocked")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_server_that_waits_for_a_core_is_starved() {
+        let after = |now: [u64; 2]| {
+            starvation(&[Duration::from_secs(5); 2], &now.map(Duration::from_secs), Duration::from_secs(4))
+        };
+        assert_eq!([after([5, 5]), after([6, 8])], [Some(1.0), Some(4.0)]);
+        assert_eq!([after([5, 9]), after([4, 5])], [None, None]);
+    }
 
     #[test]
     fn limit_stretches_with_the_load_until_the_machine_is_called_too_slow() {

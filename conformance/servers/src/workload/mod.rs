@@ -74,6 +74,12 @@ const RECOVERS: Requirement =
     ("clients/recovery/1", "that the cluster serves again once all faults have ended");
 const KEEPS_RUNNING: Requirement = ("clients/recovery/2", "that a node exits only when told to");
 const FAILS_OVER: Requirement = ("clients/recovery/3", "that the other nodes take over");
+const DROPS_FOLLOWER: Requirement =
+    ("clients/recovery/4", "that leaders stop waiting for a follower that does not replicate");
+const DROPS_CLIENTS: Requirement = (
+    "clients/recovery/5",
+    "that a server without a leader closes its connections, since their sessions expire elsewhere",
+);
 const DELETES_OFFSETS: Requirement = (
     "clients/group/6",
     "no offset, or a consumer would skip the first records of a new topic with that name",
@@ -125,8 +131,20 @@ impl<T> Context<T> {
 trait Workload: Sized {
     type Op: Protocol;
 
+    /// More clusters than this on each core would be starved.
+    const CLUSTERS_PER_CORE: usize;
+
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
-    const MESSAGE_FAULTS: &[(&str, schedule::Cause)] = &[];
+    const MESSAGE_FAULTS: &[(&str, schedule::Cause)];
+
+    /// A rule that slows replication down, so that many writes are uncommitted at any time.
+    const SLOW_REPLICATION: &str;
+
+    /// A rule under which `FOLLOWER_NODE` reaches its leaders, and gets no writes from them.
+    const STALLED_FOLLOWER: &str;
+
+    /// A rule under which its leaders do not hear what `FOLLOWER_NODE` has, while it stays a member of the cluster.
+    const UNHEARD_FOLLOWER: &str;
 
     /// Draws the settings for a cluster of this size. Those that the launch file does not admit are left out.
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)>;
@@ -146,6 +164,11 @@ trait Workload: Sized {
 
     /// The clients that must be served while this node is lost, and all others run.
     fn served_without(&self, lost: Node) -> Vec<String>;
+
+    /// A client that this node must stop serving once it is cut off from the others.
+    fn dropped_by_isolated(_: Node) -> Option<String> {
+        None
+    }
 
     /// Moves leaders without a fault, if the protocol can.
     async fn move_leaders(&self) {}

@@ -244,7 +244,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             messages.clear();
             self.record_text(
                 Action::Release,
-                Some(format!("{} messages matched", status.map_or(0, |status| status.matched))),
+                Some(format!("it matched {}", status.map_or(0, |status| status.matched))),
             );
         }
     }
@@ -350,7 +350,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 Ok(Err(cause)) => cause,
                 Err(_) => "no response".to_owned(),
             };
-            if let Err(expiry) = deadline.wait().await {
+            if let Err(expiry) = deadline.wait(|| self.nodes.as_ref()?.run_delays()).await {
                 let found = format!("waited {} s for {what}: {cause}", deadline.elapsed().as_secs());
                 return Err(match expiry {
                     // Someone else's cluster may have faults of its own.

@@ -27,9 +27,6 @@ const LONG_ROUND: Duration = Duration::from_secs(180);
 /// How long someone else's cluster is under load by default.
 const SHARED_TIME: Duration = Duration::from_secs(15);
 
-/// More clusters than this on each core would be starved.
-const PER_CORE_MAX: usize = 2;
-
 /// What all rounds found.
 #[derive(Default)]
 struct Totals {
@@ -48,7 +45,9 @@ pub(super) fn run<W: Workload>(
 ) -> Result<WorkloadReport, Fault> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (name, time, at_once) = match clusters {
-        Clusters::Launched(launch) => (launch.name(), TIME, request.at_once.min(PER_CORE_MAX * cores)),
+        Clusters::Launched(launch) => {
+            (launch.name(), TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
+        }
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
     let time = request.options.time.unwrap_or(time);
@@ -185,6 +184,9 @@ impl Judge<'_> {
             }
             (None, None) => {}
         }
+        if let Some(first) = anomaly {
+            report.notes.extend(self.other_findings(first, &findings.anomalies, played.stop.as_ref()));
+        }
         // A round that another's failure ended shows nothing.
         let is_cut_short = report.inconclusive.as_ref().is_some_and(|why| why.ends_with("interrupted"))
             && observer.goes_on();
@@ -197,6 +199,26 @@ impl Judge<'_> {
             }
         }
         report
+    }
+
+    /// One line for each other clause that the round violated.
+    fn other_findings(&self, first: &Anomaly, all: &[Anomaly], stop: Option<&Stop>) -> Vec<String> {
+        let stop = stop.and_then(|stop| match stop {
+            Stop::Violated((clause, _), found) => {
+                Some((*clause, found.lines().next()?.trim_end_matches(" Its last lines:")))
+            }
+            Stop::Inconclusive(_) => None,
+        });
+        let mut clauses = BTreeSet::from([first.clause]);
+        let later = all.iter().skip_while(|anomaly| *anomaly != first);
+        later
+            .map(|anomaly| (anomaly.clause, anomaly.found.as_str()))
+            .chain(stop)
+            .filter(|(clause, found)| {
+                clauses.insert(clause) && !self.request.observer.is_known(clause, found)
+            })
+            .map(|(clause, found)| format!("also violates {clause}: {found}"))
+            .collect()
     }
 
     /// Writes the history, and the one that is cut to the anomaly. Says where they are.

@@ -8,7 +8,7 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
-use super::{FAILS_OVER, Nemesis, Statuses, Stop, Workload};
+use super::{DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Requirement, Statuses, Stop, Workload};
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
 const FAILOVER: Duration = Duration::from_secs(12);
@@ -56,6 +56,8 @@ enum Sequence {
     LaggingFollower,
     /// A follower misses the last writes, and the leader is lost before anyone notices.
     SilentFollower,
+    /// A follower runs and does not replicate, until its leaders go on without it.
+    UnheardFollower,
     /// The followers go first and the leader last, and they return in the same order.
     LastReplica,
     /// All nodes die at once.
@@ -80,6 +82,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::RepeatedFailover, 3, &[], 2),
     (Sequence::LaggingFollower, 2, &[], 2),
     (Sequence::SilentFollower, 2, &[], 1),
+    (Sequence::UnheardFollower, 3, &[Links], 1),
     (Sequence::LastReplica, 2, &[Processes], 1),
     (Sequence::Outage, 1, &[Processes], 1),
     (Sequence::Partition, 2, &[Links], 2),
@@ -117,6 +120,14 @@ pub(super) async fn run<W: Workload>(
             schedule.rng.shuffle(&mut next);
         }
         if let Some(sequence) = next.pop() {
+            if sequence != Sequence::Messages
+                && schedule.nemesis.has_proxies()
+                && size > 1
+                && schedule.rng.u8(..3) == 0
+            {
+                schedule.nemesis.add_rule(W::SLOW_REPLICATION)?;
+                schedule.wait(600).await?;
+            }
             schedule.play(sequence).await?;
         }
         schedule.nemesis.repair()?;
@@ -147,8 +158,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
         self.nemesis.sleep(Duration::from_millis(self.rng.u64(..=at_most_ms))).await
     }
 
-    /// Only for a cluster without faults.
+    /// Clears the rules for messages. No other fault may be in effect.
     async fn await_health(&mut self) -> Result<(), Stop> {
+        self.nemesis.release();
         self.nemesis.until("the cluster to recover", async || self.workload.health().await).await
     }
 
@@ -177,25 +189,80 @@ impl<W: Workload> Schedule<'_, '_, W> {
         }
     }
 
-    /// Unlike the other sequences, this one fails if nobody takes over.
+    /// Fails if nobody takes over.
     async fn lose_node(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
         self.await_health().await?;
         let role = if self.rng.bool() { MAIN_ROLE } else { role };
         let lost = self.workload.leaders().get(role).copied().unwrap_or(leader);
-        self.remove(&[lost], &[Processes, Processes, Pauses])?;
+        match W::dropped_by_isolated(lost).filter(|_| self.nemesis.can(Links) && self.rng.bool()) {
+            Some(client) => self.isolate_until_dropped(lost, client).await?,
+            None => self.remove(&[lost], &[Processes, Processes, Pauses])?,
+        }
+        self.require_service_without(lost, FAILS_OVER).await
+    }
+
+    async fn isolate_until_dropped(&mut self, node: Node, client: String) -> Result<(), Stop> {
+        self.nemesis.isolate(&[node])?;
+        // The first cut may show that connections bypass it.
+        if !self.nemesis.can(Links) {
+            return self.nemesis.kill(&[node]);
+        }
+        let statuses = self.statuses;
+        let is_dropped = async || match statuses.is_failing(&client) {
+            true => Ok(()),
+            false => Err(format!("it still responds to {client}")),
+        };
+        self.nemesis
+            .require(DROPS_CLIENTS, &format!("n{node} to stop serving while it is cut off"), is_dropped)
+            .await
+    }
+
+    /// Fails if a leader keeps waiting for the follower. It may be a new one, which has never heard from it.
+    async fn silence_follower(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+        self.await_health().await?;
+        self.set_rule(W::UNHEARD_FOLLOWER, leader, follower)?;
+        self.workload.move_leaders().await;
+        self.require_service_without(follower, DROPS_FOLLOWER).await?;
+        // It has fallen behind within one epoch, and must not be elected as soon as it is heard again.
+        if self.return_stalled(follower).await? {
+            self.remove(&[leader], &[Processes, Pauses])?;
+            self.await_failover(role, leader).await?;
+        }
+        Ok(())
+    }
+
+    async fn require_service_without(&mut self, lost: Node, requirement: Requirement) -> Result<(), Stop> {
         let (workload, statuses, since) = (self.workload, self.statuses, Instant::now() + IN_FLIGHT);
         let served =
             async || statuses.stalled_among(&workload.served_without(lost), since).map_or(Ok(()), Err);
-        self.nemesis.require(FAILS_OVER, &format!("the other nodes to serve without n{lost}"), served).await
+        self.nemesis.require(requirement, &format!("the other nodes to serve without n{lost}"), served).await
     }
 
-    async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
-        let Some(&(rule, cause)) = self.rng.choice(W::MESSAGE_FAULTS) else { return Ok(()) };
+    /// Replaces the rules for messages.
+    fn set_rule(&mut self, rule: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+        self.nemesis.release();
         self.nemesis.add_rule(
             &rule
                 .replace("LEADER_NODE", &format!("n{leader}"))
                 .replace("FOLLOWER_NODE", &format!("n{follower}")),
-        )?;
+        )
+    }
+
+    /// Brings a node back, which then serves and may be elected with the log that it had. Returns whether the proxies could stall it.
+    async fn return_stalled(&mut self, node: Node) -> Result<bool, Stop> {
+        if !self.nemesis.has_proxies() {
+            return Ok(false);
+        }
+        self.set_rule(W::STALLED_FOLLOWER, node, node)?;
+        self.nemesis.repair()?;
+        let is_stalled = self.nemesis.await_match(MATCH).await.is_some();
+        self.nemesis.sleep(Duration::from_millis(self.rng.u64(400..1000))).await?;
+        Ok(is_stalled)
+    }
+
+    async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+        let Some(&(rule, cause)) = self.rng.choice(W::MESSAGE_FAULTS) else { return Ok(()) };
+        self.set_rule(rule, leader, follower)?;
         match cause {
             Cause::Always => {}
             Cause::Failover => self.remove(&[leader], ANY)?,
@@ -280,6 +347,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.nemesis.start(&followers)?;
                 self.await_failover(&role, leader).await?;
                 self.wait(600).await?;
+                if self.rng.bool() {
+                    self.return_stalled(leader).await?;
+                }
             }
             Sequence::RepeatedFailover => {
                 let mut leader = leader;
@@ -294,10 +364,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
             Sequence::LaggingFollower => {
                 self.remove(&[follower], ANY)?;
                 self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..4000))).await?;
-                self.nemesis.repair()?;
-                match self.rng.bool() {
-                    true => self.wait(500).await?,
-                    false => self.await_health().await?,
+                if !(self.rng.bool() && self.return_stalled(follower).await?) {
+                    self.nemesis.repair()?;
+                    match self.rng.bool() {
+                        true => self.wait(500).await?,
+                        false => self.await_health().await?,
+                    }
                 }
                 self.remove(&[leader], ANY)?;
                 self.await_failover(&role, leader).await?;
@@ -378,7 +450,10 @@ impl<W: Workload> Schedule<'_, '_, W> {
             Sequence::Messages if self.nemesis.has_proxies() => {
                 self.disturb_messages(&role, leader, follower).await?
             }
-            Sequence::Messages => {}
+            Sequence::UnheardFollower if self.nemesis.has_proxies() => {
+                self.silence_follower(&role, leader, follower).await?
+            }
+            Sequence::Messages | Sequence::UnheardFollower => {}
         }
         Ok(())
     }

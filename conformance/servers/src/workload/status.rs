@@ -61,6 +61,11 @@ impl Statuses {
         lock(&self.0).served.contains(client)
     }
 
+    /// Whether a client's last attempt failed.
+    pub(super) fn is_failing(&self, client: &str) -> bool {
+        lock(&self.0).clients.get(client).is_none_or(|status| status.error.is_some())
+    }
+
     pub(super) fn failed(&self, client: &str, error: String) {
         if let Some(status) = lock(&self.0).clients.get_mut(client) {
             status.error = Some(error);

@@ -13,7 +13,7 @@ use highwater_wire::messages::offset_delete::request::{
 };
 use highwater_wire::messages::offset_fetch::request::OffsetFetchRequestTopic;
 use highwater_wire::messages::{
-    FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    DeleteGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -22,6 +22,9 @@ use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
 use super::topics::Partition;
 use crate::application::{COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_COORDINATOR};
 use crate::workload::recorder::lock;
+
+/// The first version of OffsetFetch that can ask for all topics.
+const FETCH_ALL_TOPICS: i16 = 2;
 
 /// Longer than Kafka's `offsets.commit.timeout.ms`.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(7);
@@ -70,55 +73,57 @@ fn operation(group: &str, partition: &Partition) -> Commit {
     }
 }
 
-/// Commits a random offset, which its metadata makes unique.
+/// Commits random offsets for partitions of one topic. Their metadata makes them unique.
 pub(super) async fn commit(
     client: &mut Client,
     node: Node,
     from: &Membership,
-    partition: &Partition,
+    partitions: &[Partition],
 ) -> Result<(), Failure> {
-    let Membership { group, member, instance, generation, .. } = from.clone();
-    let (offset, metadata) = (client.rng.i64(0..=partition.end()), client.unique());
-    let one = OffsetCommitRequestPartition {
-        partition_index: partition.index,
-        committed_offset: offset,
-        committed_metadata: Some(metadata.as_str().into()),
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: group.as_str().into(),
-        generation_id_or_member_epoch: generation.unwrap_or(-1),
-        member_id: member.as_str().into(),
-        group_instance_id: instance.as_deref().map(Str::from),
-        topics: vec![OffsetCommitRequestTopic {
-            name: partition.name.clone(),
-            partitions: vec![one],
+    let (mut topic, mut pending) = (OffsetCommitRequestTopic::default(), Vec::new());
+    let generation = from.generation.unwrap_or(-1);
+    for partition in partitions {
+        let (offset, metadata) = (client.rng.i64(0..=partition.end()), client.unique());
+        topic.name = partition.name.clone();
+        topic.partitions.push(OffsetCommitRequestPartition {
+            partition_index: partition.index,
+            committed_offset: offset,
+            committed_metadata: Some(metadata.as_str().into()),
             ..Default::default()
-        }],
+        });
+        let op = Commit {
+            member: from.member.clone(),
+            instance: from.instance.clone(),
+            generation: Some(generation),
+            offset: Some(offset),
+            metadata,
+            ..operation(&from.group, partition)
+        };
+        pending.push((partition.index, client.begin(node, Op::OffsetCommit(op))));
+    }
+    let request = OffsetCommitRequest {
+        group_id: from.group.as_str().into(),
+        generation_id_or_member_epoch: generation,
+        member_id: from.member.as_str().into(),
+        group_instance_id: from.instance.as_deref().map(Str::from),
+        topics: vec![topic],
         ..Default::default()
     };
-    let op = Commit {
-        member,
-        instance,
-        generation: generation.or(Some(-1)),
-        offset: Some(offset),
-        metadata,
-        ..operation(&group, partition)
-    };
-    let pending = client.begin(node, Op::OffsetCommit(op));
-    let result = client.ask(node, request, COMMIT_BY_NAME, COMMIT_TIMEOUT).await.and_then(|response| {
-        check(
-            response
+    let response = client.ask(node, request, COMMIT_BY_NAME, COMMIT_TIMEOUT).await;
+    let mut all = Ok(());
+    for (index, pending) in pending {
+        let result = response.as_ref().map_err(Failure::clone).and_then(|response| {
+            let found = response
                 .topics
                 .iter()
                 .flat_map(|topic| &topic.partitions)
-                .next()
-                .ok_or_else(|| Failure::missing("partition"))?
-                .error_code,
-        )
-    });
-    record(pending, &result, |_, ()| {});
-    result
+                .find(|one| one.partition_index == index);
+            check(found.ok_or_else(|| Failure::missing("partition"))?.error_code)
+        });
+        record(pending, &result, |_, ()| {});
+        all = all.and(result);
+    }
+    all
 }
 
 /// Fetches the offsets of partitions of one topic. Returns whether any has one.
@@ -133,10 +138,12 @@ pub(super) async fn fetch_offsets(
         name: first.name.clone(),
         partition_indexes: partitions.iter().map(|one| one.index).collect(),
     };
+    let asks_for_all = client.rng.u8(..4) == 0
+        && client.version::<OffsetFetchRequest>(node, FETCH_ONE_GROUP).await? >= FETCH_ALL_TOPICS;
     // As Kafka's consumer does. Without it, a new coordinator may return what was committed at its high watermark.
     let request = OffsetFetchRequest {
         group_id: group.into(),
-        topics: Some(vec![topic]),
+        topics: (!asks_for_all).then(|| vec![topic]),
         require_stable: true,
         ..Default::default()
     };
@@ -148,10 +155,15 @@ pub(super) async fn fetch_offsets(
     let mut all = Ok(false);
     for (partition, pending) in pending {
         let result = response.as_ref().map_err(Failure::clone).and_then(|response| {
+            // Kafka has no error for a group that does not exist, but other brokers do.
+            if response.error_code == ErrorCode::GROUP_ID_NOT_FOUND.0 {
+                return Ok(None);
+            }
             check(response.error_code)?;
             let found = response
                 .topics
                 .iter()
+                .filter(|topic| topic.name == partition.name)
                 .flat_map(|topic| &topic.partitions)
                 .find(|one| one.partition_index == partition.index);
             found.map_or(Ok(()), |found| check(found.error_code))?;
@@ -205,6 +217,17 @@ async fn delete_offset(
     result
 }
 
+/// In the history, this deletes the offset of each of the group's partitions.
+async fn delete_group(client: &mut Client, node: Node, group: &str, partitions: &[Partition]) {
+    let pending: Vec<_> =
+        partitions.iter().map(|one| client.begin(node, Op::OffsetDelete(operation(group, one)))).collect();
+    let request = DeleteGroupsRequest { groups_names: vec![group.into()] };
+    let result = client.ask(node, request, i16::MAX, COMMIT_TIMEOUT).await.and_then(|response| {
+        check(response.results.first().ok_or_else(|| Failure::missing("group"))?.error_code)
+    });
+    pending.into_iter().for_each(|pending| record(pending, &result, |_, ()| {}));
+}
+
 /// A consumer that assigns its own partitions. It reads the group's offsets before each commit, which shows that the node was the coordinator.
 /// Most commits go to one partition, so that the others keep their offsets across failovers and compaction.
 pub(super) async fn standalone(mut client: Client, number: usize, partitions: Arc<[Partition]>) {
@@ -224,13 +247,15 @@ pub(super) async fn standalone(mut client: Client, number: usize, partitions: Ar
                 .unwrap_or(&partitions[0]);
             let result = async {
                 fetch_offsets(&mut client, node, &from.group, &partitions).await?;
-                commit(&mut client, node, &from, partition).await
+                commit(&mut client, node, &from, std::slice::from_ref(partition)).await
             }
             .await;
             client.report(node, &format!("committing in {}", from.group), &result);
             if result.is_ok() && partition.index != partitions[0].index && client.rng.u8(..3) == 0 {
                 // The history has its outcome, and the next commit finds a new coordinator.
                 drop(delete_offset(&mut client, node, &from.group, partition).await);
+            } else if result.is_ok() && number == STANDALONE_GROUPS && client.rng.u8(..40) == 0 {
+                delete_group(&mut client, node, &from.group, &partitions).await;
             }
             result
         }

@@ -15,7 +15,7 @@ use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset};
 use super::producers::{Batch, produce};
 use super::readers::{FROM_FOLLOWERS, Position, fetch};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
-use super::{GROUPS, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members};
+use super::{GROUPS, IDLE_GROUP, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members};
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Stop, Workload};
 
@@ -37,6 +37,7 @@ struct Ending<'a, 'n> {
 pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let (client, partitions) = (kafka.client("final"), kafka.partitions.to_vec());
     let mut ending = Ending { kafka, nemesis, client, partitions, led: BTreeSet::new() };
+    ending.kafka.move_leaders().await;
     ending.settle_groups().await?;
     ending.kafka.writers.values().for_each(tokio::task::AbortHandle::abort);
     ending
@@ -166,7 +167,7 @@ impl Ending<'_, '_> {
         let commit = async || {
             let node =
                 commits::coordinator(client, &from.group).await.map_err(|failure| failure.to_string())?;
-            let committed = commits::commit(client, node, &from, &partition[0]).await;
+            let committed = commits::commit(client, node, &from, &partition).await;
             committed.map_err(|failure| format!("OffsetCommit at n{node}: {failure}"))
         };
         self.nemesis.until(&format!("a commit for {}", partition[0]), commit).await?;
@@ -227,6 +228,10 @@ impl Ending<'_, '_> {
                     .map_err(|failure| format!("OffsetFetch at n{node}: {failure}"))
             };
             self.nemesis.until(&format!("the offsets of {group}"), read).await?;
+            // A former coordinator must refuse, or give the same offsets. The history has what it gives.
+            for node in self.nemesis.all() {
+                drop(commits::fetch_offsets(&mut self.client, node, &group, &subscribed).await);
+            }
         }
         Ok(())
     }
@@ -290,7 +295,7 @@ impl Ending<'_, '_> {
     }
 
     async fn clean_up(&mut self) -> Result<(), Stop> {
-        let groups = (1..=GROUPS).map(|group| members::group_name(&self.client, group));
+        let groups = (1..=IDLE_GROUP).map(|group| members::group_name(&self.client, group));
         let groups: Vec<String> = groups
             .chain((1..=STANDALONE_GROUPS).map(|group| commits::standalone_group(&self.client, group)))
             .collect();

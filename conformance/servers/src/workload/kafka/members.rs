@@ -14,8 +14,10 @@ use highwater_wire::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use highwater_wire::{ErrorCode, Str};
+use tokio::time::Instant;
 
-use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
+use super::IDLE_GROUP;
+use super::client::{Client, Failure, TIMEOUT, check, record};
 use super::commits::{commit, coordinator, fetch_offsets, loses_coordinator};
 use super::topics::Partition;
 use crate::application::{ASSIGNOR, PROTOCOL_TYPE, consumer_protocol};
@@ -57,6 +59,7 @@ struct Member {
     client: Client,
     partitions: Arc<[Partition]>,
     is_static: bool,
+    is_idle: bool,
     /// Indexes `SESSIONS_MS`.
     session: usize,
     /// Has a generation only while it has that generation's assignment.
@@ -66,47 +69,62 @@ struct Member {
 }
 
 pub(super) async fn run(client: Client, group: usize, is_static: bool, partitions: Arc<[Partition]>) {
-    let own = Membership { group: group_name(&client, group), ..Membership::default() };
-    let (mut member, mut known) =
-        (Member { client, partitions, is_static, session: 0, own, former: None }, None);
-    loop {
-        member.client.pause(200).await;
-        let result = async {
-            let node = match known {
-                Some(node) => node,
-                None => *known.insert(coordinator(&mut member.client, &member.own.group).await?),
-            };
-            let result = if member.own.generation.is_some() {
-                member.work(node).await
-            } else {
-                member.rebalance(node).await
-            };
-            result.inspect_err(|failure| {
-                member.client.report_failure(node, &format!("a member of {}", member.own.group), failure)
-            })
-        }
-        .await;
-        match result {
-            Ok(()) => {}
-            Err(failure) if failure.is_unsupported() => {
-                return member.client.leave_out("consumer groups", &failure);
-            }
-            Err(failure) if loses_coordinator(&failure) => known = None,
-            Err(Failure::Code(
-                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS | ErrorCode::UNSTABLE_OFFSET_COMMIT,
-            )) => {}
-            Err(Failure::Code(ErrorCode::INVALID_SESSION_TIMEOUT)) => {
-                member.session = (member.session + 1) % SESSIONS_MS.len()
-            }
-            Err(Failure::Code(ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_INSTANCE_ID)) => {
-                member.revoke(true)
-            }
-            Err(_) => member.revoke(false),
-        }
-    }
+    Member { is_static, ..Member::new(client, group, partitions) }.run().await;
+}
+
+/// The only member of a group. Commits renew a session too, so it goes without them for longer than its timeout.
+pub(super) async fn idle(client: Client, partitions: Arc<[Partition]>) {
+    Member { is_idle: true, ..Member::new(client, IDLE_GROUP, partitions) }.run().await;
 }
 
 impl Member {
+    fn new(client: Client, group: usize, partitions: Arc<[Partition]>) -> Self {
+        let (group, subscription) = (group_name(&client, group), vec![partitions[0].name.to_string()]);
+        let own = Membership { group, subscription, ..Membership::default() };
+        Self { client, partitions, is_static: false, is_idle: false, session: 0, own, former: None }
+    }
+
+    async fn run(mut self) {
+        let mut known = None;
+        loop {
+            self.client.pause(200).await;
+            let result = async {
+                let has_moved = known.is_none();
+                let node = match known {
+                    Some(node) => node,
+                    None => *known.insert(coordinator(&mut self.client, &self.own.group).await?),
+                };
+                let result = match self.own.generation {
+                    None => self.rebalance(node).await,
+                    Some(_) if has_moved => self.resync(node).await,
+                    Some(_) if self.is_idle => self.keep_alive(node).await,
+                    Some(_) => self.work(node).await,
+                };
+                result.inspect_err(|failure| {
+                    self.client.report_failure(node, &format!("a member of {}", self.own.group), failure)
+                })
+            }
+            .await;
+            match result {
+                Ok(()) => {}
+                Err(failure) if failure.is_unsupported() => {
+                    return self.client.leave_out("consumer groups", &failure);
+                }
+                Err(failure) if loses_coordinator(&failure) => known = None,
+                Err(Failure::Code(
+                    ErrorCode::COORDINATOR_LOAD_IN_PROGRESS | ErrorCode::UNSTABLE_OFFSET_COMMIT,
+                )) => {}
+                Err(Failure::Code(ErrorCode::INVALID_SESSION_TIMEOUT)) => {
+                    self.session = (self.session + 1) % SESSIONS_MS.len()
+                }
+                Err(Failure::Code(ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_INSTANCE_ID)) => {
+                    self.revoke(true)
+                }
+                Err(_) => self.revoke(false),
+            }
+        }
+    }
+
     /// Gives its assignment up, and with `forgets_id` its member id too.
     fn revoke(&mut self, forgets_id: bool) {
         lock(&self.client.shared.assignments).remove(&self.client.name);
@@ -123,6 +141,7 @@ impl Member {
         let version = self.client.version::<JoinGroupRequest>(node, i16::MAX).await?;
         self.own.instance = (self.is_static && version >= WITH_INSTANCES).then(|| self.client.name.clone());
         let session_timeout_ms = SESSIONS_MS[self.session];
+        let topics: Vec<&str> = self.own.subscription.iter().map(String::as_str).collect();
         let request = JoinGroupRequest {
             group_id: self.own.group.as_str().into(),
             session_timeout_ms,
@@ -132,7 +151,7 @@ impl Member {
             protocol_type: PROTOCOL_TYPE,
             protocols: vec![JoinGroupRequestProtocol {
                 name: ASSIGNOR,
-                metadata: consumer_protocol(&self.partitions[0].name, None),
+                metadata: consumer_protocol(&topics, None),
             }],
             reason: None,
         };
@@ -146,13 +165,19 @@ impl Member {
                 if self.own.member.is_empty() { Err(Failure::missing("member id")) } else { Ok(response) }
             });
         record(pending, &result, |op, response| {
-            *op = Op::JoinGroup(Membership { generation: Some(response.generation_id), ..self.own.clone() })
+            let (generation, timeout) =
+                (Some(response.generation_id), Some(session_timeout_ms.unsigned_abs()));
+            *op = Op::JoinGroup(Membership { generation, timeout, ..self.own.clone() })
         });
         result
     }
 
+    fn session_timeout(&self) -> Duration {
+        Duration::from_millis(SESSIONS_MS[self.session].unsigned_abs().into())
+    }
+
     fn rebalance_timeout(&self) -> Duration {
-        Duration::from_millis(SESSIONS_MS[self.session].unsigned_abs().into()) + 2 * TIMEOUT
+        self.session_timeout() + 2 * TIMEOUT
     }
 
     /// The leader assigns at random, so that an assignment from another generation shows.
@@ -168,32 +193,51 @@ impl Member {
                 .into_iter()
                 .for_each(|indexes| indexes.push(partition.index));
         }
+        // A slow member lets the next rebalance begin before its SyncGroup arrives.
+        if !self.client.shared.is_ending() && self.client.rng.u8(..6) == 0 {
+            self.client.pause(500).await;
+        }
+        let from = Membership { generation: Some(joined.generation_id), ..self.own.clone() };
+        self.own = Membership { assignment: self.sync(node, &from, &indexes).await?, ..from };
+        self.probe(node).await;
+        Ok(())
+    }
+
+    /// Asks for its assignment again, as after a lost response. A new coordinator has it only from its log.
+    async fn resync(&mut self, node: Node) -> Result<(), Failure> {
+        self.sync(node, &self.own.clone(), &BTreeMap::new()).await.map(drop)
+    }
+
+    /// Returns the member's assignment. Only the leader gives `indexes`, the partitions of each member.
+    async fn sync(
+        &mut self,
+        node: Node,
+        from: &Membership,
+        indexes: &BTreeMap<&Str, Vec<i32>>,
+    ) -> Result<Vec<String>, Failure> {
         let topic = &self.partitions[0].name;
         let encoded = |(id, indexes): (&&Str, &Vec<i32>)| SyncGroupRequestAssignment {
             member_id: (*id).clone(),
-            assignment: consumer_protocol(topic, Some(indexes)),
+            assignment: consumer_protocol(&[topic], Some(indexes)),
         };
         let named = |(id, indexes): (&&Str, &Vec<i32>)| {
             (id.to_string(), indexes.iter().map(|index| format!("{topic}-{index}")).collect())
         };
         let request = SyncGroupRequest {
-            group_id: self.own.group.as_str().into(),
-            generation_id: joined.generation_id,
-            member_id: self.own.member.as_str().into(),
-            group_instance_id: self.own.instance.as_deref().map(Str::from),
+            group_id: from.group.as_str().into(),
+            generation_id: from.generation.unwrap_or(-1),
+            member_id: from.member.as_str().into(),
+            group_instance_id: from.instance.as_deref().map(Str::from),
             protocol_type: Some(PROTOCOL_TYPE),
             protocol_name: Some(ASSIGNOR),
             assignments: indexes.iter().map(encoded).collect(),
         };
         let op = Membership {
-            generation: Some(joined.generation_id),
             assignments: indexes.iter().map(named).collect(),
-            ..self.own.clone()
+            assignment: Vec::new(),
+            ..from.clone()
         };
-        // A slow member lets the next rebalance begin before its SyncGroup arrives.
-        if !self.client.shared.is_ending() && self.client.rng.u8(..6) == 0 {
-            self.client.pause(500).await;
-        }
+
         let pending = self.client.begin(node, Op::SyncGroup(op.clone()));
         let result =
             self.client.ask(node, request, i16::MAX, self.rebalance_timeout()).await.and_then(|response| {
@@ -205,9 +249,7 @@ impl Member {
         record(pending, &result, |recorded, assignment| {
             *recorded = Op::SyncGroup(Membership { assignment: assignment.clone(), ..op })
         });
-        (self.own.assignment, self.own.generation) = (result?, Some(joined.generation_id));
-        self.probe(node).await;
-        Ok(())
+        result
     }
 
     async fn heartbeat(&mut self, node: Node, from: &Membership) -> Result<(), Failure> {
@@ -217,33 +259,55 @@ impl Member {
             member_id: from.member.as_str().into(),
             group_instance_id: from.instance.as_deref().map(Str::from),
         };
-        let pending =
-            self.client.begin(node, Op::Heartbeat(Membership { assignment: Vec::new(), ..from.clone() }));
+        let pending = self.client.begin(
+            node,
+            Op::Heartbeat(Membership { assignment: Vec::new(), subscription: Vec::new(), ..from.clone() }),
+        );
         let result = self
             .client
             .ask(node, request, i16::MAX, TIMEOUT)
             .await
             .and_then(|response| check(response.error_code));
-        record_read(pending, &result, |_, ()| {});
+        record(pending, &result, |_, ()| {});
         result
     }
 
     /// Sends a request that the coordinator must refuse. The history has the outcome.
     async fn probe(&mut self, node: Node) {
         let outsider = Membership { group: self.own.group.clone(), ..Membership::default() };
-        let from = match (self.client.rng.u8(..8), self.former.clone()) {
+        let from = match (self.client.rng.u8(..10), self.former.clone()) {
             (0, _) => outsider,
             (1, _) => {
                 Membership { member: "stranger".to_owned(), generation: self.own.generation, ..outsider }
             }
-            (2, Some(former)) => return drop(self.heartbeat(node, &former).await),
+            (2, Some(former)) => {
+                // The commits show that the coordinator was not loading in between.
+                let own = self.own.clone();
+                drop(commit(&mut self.client, node, &own, &self.partitions[..1]).await);
+                drop(self.heartbeat(node, &former).await);
+                own
+            }
             (3, Some(former)) => Membership { generation: former.generation, ..self.own.clone() },
             (4, Some(former)) => Membership { generation: self.own.generation, ..former },
+            (5, Some(former)) => return drop(self.sync(node, &former, &BTreeMap::new()).await),
+            (6, _) => Membership { generation: Some(i32::MAX), ..self.own.clone() },
             (_, Some(former)) => former,
             (_, None) => return,
         };
-        let partition = &self.partitions[self.client.rng.usize(..self.partitions.len())];
-        drop(commit(&mut self.client, node, &from, partition).await);
+        drop(commit(&mut self.client, node, &from, &self.partitions[..1]).await);
+    }
+
+    async fn keep_alive(&mut self, node: Node) -> Result<(), Failure> {
+        let own = self.own.clone();
+        fetch_offsets(&mut self.client, node, &own.group, &self.partitions).await?;
+        commit(&mut self.client, node, &own, &self.partitions[..1]).await?;
+        let end = Instant::now() + self.session_timeout() * 3 / 2;
+        while Instant::now() < end {
+            self.heartbeat(node, &own).await?;
+            self.client.report(node, "Heartbeat", &Ok(()));
+            self.client.pause(200).await;
+        }
+        Ok(())
     }
 
     async fn work(&mut self, node: Node) -> Result<(), Failure> {
@@ -253,11 +317,13 @@ impl Member {
         if heartbeat.as_ref().is_err_and(|failure| !failure.is(ErrorCode::REBALANCE_IN_PROGRESS)) {
             return heartbeat;
         }
-        let owned: Vec<Partition> =
+        let mut owned: Vec<Partition> =
             self.partitions.iter().filter(|one| own.assignment.contains(&one.to_string())).cloned().collect();
-        if let Some(partition) = self.client.rng.choice(&owned).filter(|_| self.client.rng.bool()) {
-            fetch_offsets(&mut self.client, node, &own.group, &owned).await?;
-            commit(&mut self.client, node, &own, partition).await?;
+        // One partition keeps its offset across rebalances and failovers.
+        owned.retain(|partition| self.client.rng.u8(..if partition.index == 1 { 40 } else { 2 }) == 0);
+        if !owned.is_empty() {
+            fetch_offsets(&mut self.client, node, &own.group, &self.partitions).await?;
+            commit(&mut self.client, node, &own, &owned).await?;
         }
         heartbeat?;
         self.client.report(node, "Heartbeat", &Ok(()));
@@ -266,17 +332,26 @@ impl Member {
         match self.client.rng.u8(..120) {
             _ if self.client.shared.is_ending() => {}
             0 => self.leave(node).await,
+            1 if !self.is_static => self.change_subscription(),
             // It restarts, or asks for a rebalance.
             1 | 2 => self.revoke(self.is_static),
             // It stalls beyond its session, and then goes on as if nothing had happened.
             3 => {
-                tokio::time::sleep(self.rebalance_timeout() - 2 * TIMEOUT + Duration::from_secs(1)).await;
-                commit(&mut self.client, node, &own, &self.partitions[0]).await?;
+                tokio::time::sleep(self.session_timeout() + Duration::from_secs(1)).await;
+                commit(&mut self.client, node, &own, &self.partitions[..1]).await?;
             }
             4..=12 => self.probe(node).await,
             _ => {}
         }
         Ok(())
+    }
+
+    /// Adds or drops a topic that does not exist, and so has nothing to assign.
+    fn change_subscription(&mut self) {
+        self.revoke(false);
+        if self.own.subscription.split_off(1).is_empty() {
+            self.own.subscription.push(format!("{}absent", self.client.shared.context.prefix));
+        }
     }
 
     async fn leave(&mut self, node: Node) {
@@ -297,6 +372,9 @@ impl Member {
                 .and_then(|()| response.members.iter().try_for_each(|member| check(member.error_code)))
         });
         record(pending, &result, |_, ()| {});
+        if result.is_ok() {
+            drop(commit(&mut self.client, node, &self.own, &self.partitions[..1]).await);
+        }
         self.revoke(true);
         self.client.pause(1000).await;
     }

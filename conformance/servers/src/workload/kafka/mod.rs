@@ -35,6 +35,9 @@ use view::{OFFSETS_TOPIC, View};
 const GROUPS: usize = 2;
 const MEMBERS: usize = 3;
 
+/// The number of one more group, whose only member does little but send heartbeats.
+const IDLE_GROUP: usize = GROUPS + 1;
+
 /// How many groups without members commit offsets.
 const STANDALONE_GROUPS: usize = 3;
 
@@ -112,6 +115,7 @@ impl Kafka {
                 members::run(client, group, is_static, Arc::clone(&subscribed))
             });
         }
+        self.spawn("idler".to_owned(), true, |client| members::idle(client, Arc::clone(&subscribed)));
         for group in 1..=STANDALONE_GROUPS {
             self.spawn(commits::committer(group), true, |client| {
                 commits::standalone(client, group, Arc::clone(&subscribed))
@@ -134,9 +138,11 @@ fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Par
 impl Workload for Kafka {
     type Op = Op;
 
+    const CLUSTERS_PER_CORE: usize = 3;
+
     const MESSAGE_FAULTS: &[(&str, Cause)] = &[
         // Replication stalls while the controller hears everyone, so leaders shrink their ISRs.
-        ("hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata", Cause::Always),
+        (Self::UNHEARD_FOLLOWER, Cause::Always),
         ("hold all Fetch response from LEADER_NODE to nodes topic!=__cluster_metadata", Cause::Always),
         (
             "hold Fetch response from LEADER_NODE to nodes topic!=__cluster_metadata records=yes",
@@ -157,6 +163,10 @@ impl Workload for Kafka {
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
+    const SLOW_REPLICATION: &str = "delay 80ms all Fetch response to nodes";
+    const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
+    const UNHEARD_FOLLOWER: &str = "hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata";
+
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
         let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
         vec![
@@ -171,7 +181,7 @@ impl Workload for Kafka {
             ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),
             ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
             ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
-            ("replica.fetch.max.bytes", one_of(&[4096, 1 << 20, 1 << 20])),
+            ("replica.fetch.max.bytes", one_of(&[768, 4096, 1 << 20])),
             ("metadata.log.max.record.bytes.between.snapshots", one_of(&[1024, 1024, 4096])),
             ("metadata.log.segment.ms", "5000".to_owned()),
             ("metadata.max.retention.ms", "5000".to_owned()),

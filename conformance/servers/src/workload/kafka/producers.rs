@@ -367,15 +367,20 @@ pub(super) async fn idempotent(mut client: Client, partition: Partition) {
                 wake(&mut client, &mut idle, to).await;
             }
         }
+        let may_probe = current.is_idle() && partition.policy == Policy::Nothing;
         session = match (result, client.rng.u8(..80)) {
             (Err(failure), _) if failure.is_unsupported() => {
                 return client.leave_out("idempotent producers", &failure);
             }
             (Err(failure), _) if is_fatal(&failure) => None,
             (Ok(()), 0) => current.next_epoch(),
-            (Ok(()), 1..=3) if current.is_idle() && partition.policy == Policy::Nothing => {
+            // The leader still knows the old epoch's first batch, whose sequence the new epoch uses again.
+            (Ok(()), 60..) if current.window.len() == 1 => current.next_epoch(),
+            // The leader must keep refusing the old epoch, even if it has restored the new one from its log.
+            (Ok(()), 40..) if !was_leader && current.fenced.is_some() && may_probe => {
                 current.probe(&mut client, to).await.then_some(current)
             }
+            (Ok(()), 1..=3) if may_probe => current.probe(&mut client, to).await.then_some(current),
             (Ok(()), 4)
             | (
                 Err(

@@ -209,8 +209,8 @@ pub(super) async fn seek(mut client: Client, partitions: Arc<[Partition]>) {
 struct Session {
     id: i32,
     epoch: i32,
-    /// What the broker was last told.
-    told: BTreeMap<usize, Position>,
+    /// What the broker has cached.
+    cached: BTreeMap<usize, Position>,
 }
 
 /// Follows every partition that a node can serve. It succeeds when it has caught up with all of them.
@@ -228,15 +228,25 @@ pub(super) async fn follow(mut client: Client, node: Node, partitions: Arc<[Part
                 (offsets[place] - client.rng.i64(1..30)).max(partitions[place].start().min(offsets[place]));
         }
         let result = fetch_all(&mut client, node, &partitions, &mut offsets, &mut session, bytes).await;
-        let is_behind = |(place, _): &(&usize, _)| {
-            partitions[**place].policy != Policy::Unclean && offsets[**place] < goals[**place]
+        // A broker need not serve consumers as a follower.
+        let is_declined = |place: usize| {
+            let error = result.as_ref().ok().and_then(|errors| errors.get(&place));
+            error.is_some_and(|error| error.is(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+                && lock(&client.shared.view)
+                    .at(node, &partitions[place])
+                    .is_some_and(|view| view.leader != Some(node))
         };
-        match (result, session.told.iter().find(is_behind)) {
+        let behind = session.cached.keys().copied().find(|&place| {
+            partitions[place].policy != Policy::Unclean
+                && offsets[place] < goals[place]
+                && !is_declined(place)
+        });
+        match (result, behind) {
             (Err(failure), _) => {
                 client.report_failure(node, "Fetch", &failure);
                 session = Session::default();
             }
-            (Ok(error), Some((&place, _))) => {
+            (Ok(error), Some(place)) => {
                 let what = format!(
                     "Fetch of {} from offset {}, below the acknowledged {},",
                     partitions[place], offsets[place], goals[place]
@@ -283,7 +293,7 @@ async fn fetch_all(
     }
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (place, position) in
-        wanted.iter().filter(|(place, position)| session.told.get(place) != Some(position))
+        wanted.iter().filter(|(place, position)| session.cached.get(place) != Some(position))
     {
         let next = topic(&partitions[*place], *position);
         match topics.last_mut().filter(|last| last.topic == next.topic) {
@@ -292,7 +302,7 @@ async fn fetch_all(
         }
     }
     let forgotten =
-        session.told.keys().filter(|place| !wanted.contains_key(place)).map(|place| &partitions[*place]);
+        session.cached.keys().filter(|place| !wanted.contains_key(place)).map(|place| &partitions[*place]);
     let forgotten_topics_data = forgotten
         .map(|one| ForgottenTopic { topic: one.name.clone(), topic_id: one.id, partitions: vec![one.index] })
         .collect();
@@ -344,6 +354,6 @@ async fn fetch_all(
     for (partition, position) in ahead {
         drop(fetch(client, node, partition, position).await);
     }
-    *session = Session { id: response?.session_id, epoch: session.epoch + 1, told: wanted };
+    *session = Session { id: response?.session_id, epoch: session.epoch + 1, cached: wanted };
     Ok(errors)
 }

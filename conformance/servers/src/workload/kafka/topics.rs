@@ -24,6 +24,14 @@ pub(super) const ADMIN_TIMEOUT: Duration = Duration::from_secs(6);
 /// The topic whose log never rolls, so that it has no snapshot of its producers.
 const ONE_SEGMENT: &str = "one-segment";
 
+/// Settings under which a leader changes the batches that it appends.
+const REWRITING: [(&str, &str); 4] = [
+    ("compression.type", "uncompressed"),
+    ("compression.type", "snappy"),
+    ("compression.type", "lz4"),
+    ("message.timestamp.type", "LogAppendTime"),
+];
+
 /// What may remove a partition's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Policy {
@@ -219,7 +227,9 @@ pub(super) async fn create(
             _ => ("internal.segment.bytes", client.rng.choice(sizes).map(u32::to_string).unwrap_or_default()),
         };
         let config = [("min.insync.replicas", min_isr.to_string()), segments];
-        let config = config.into_iter().chain(needed.map(|(key, value)| (key, value.to_owned())));
+        let rewriting = client.rng.choice(REWRITING).filter(|_| name != "plain" && client.rng.u8(..3) == 0);
+        let more = needed.into_iter().chain(rewriting).map(|(key, value)| (key, value.to_owned()));
+        let config = config.into_iter().chain(more);
         let config = config.map(|(key, value)| (key.to_owned(), value)).collect();
         let mut topic = NewTopic {
             name: format!("{}{name}", context.prefix),

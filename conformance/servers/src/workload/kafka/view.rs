@@ -38,7 +38,7 @@ pub(super) struct TopicView {
 #[derive(Debug, Default)]
 struct NodeView {
     /// When the last request that has ended was sent.
-    asked: Time,
+    requested: Time,
     /// Why that request failed. The rest is then from an earlier one.
     failure: Option<Failure>,
     brokers: usize,
@@ -170,7 +170,10 @@ impl View {
 /// Waits for a new response from each node. All must name the same leaders, with all replicas in sync.
 pub(super) async fn health(shared: &Shared) -> Result<(), String> {
     let (since, nodes) = (shared.context.recorder.now(), shared.context.nodes());
-    while nodes.iter().any(|node| lock(&shared.view).nodes.get(node).is_none_or(|view| view.asked < since)) {
+    while nodes
+        .iter()
+        .any(|node| lock(&shared.view).nodes.get(node).is_none_or(|view| view.requested < since))
+    {
         sleep(POLL / 4).await;
     }
     lock(&shared.view).problem(&nodes)
@@ -180,16 +183,16 @@ pub(super) async fn health(shared: &Shared) -> Result<(), String> {
 pub(super) async fn poll(mut client: Client, node: Node) {
     let shared = std::sync::Arc::clone(&client.shared);
     loop {
-        let asked = shared.context.recorder.now();
+        let requested = shared.context.recorder.now();
         let result = metadata(&mut client, node).await;
         client.report(node, "Metadata", &result);
         {
             let mut all = lock(&shared.view);
             let view = all.nodes.entry(node).or_default();
-            (view.asked, view.failure) = (asked, result.as_ref().err().cloned());
+            (view.requested, view.failure) = (requested, result.as_ref().err().cloned());
             if let Ok(response) = result {
                 let topics = topics(&client, &response);
-                record_changes(&client, node, asked, &view.topics, &topics);
+                record_changes(&client, node, requested, &view.topics, &topics);
                 (view.brokers, view.topics) = (response.brokers.len(), topics);
             }
         }

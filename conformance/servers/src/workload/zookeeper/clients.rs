@@ -118,7 +118,7 @@ impl Client {
         }
         // One that gives up early leaves requests behind that take effect late.
         if matches!(self.role, Role::Mover | Role::Watcher | Role::Candidate) {
-            self.session.patience =
+            self.session.request_timeout =
                 Duration::from_millis(self.requests.rng.choice([400, 1000, 5000]).unwrap_or(0));
         }
         if self.session.connect(node).await.is_err() {
@@ -166,7 +166,7 @@ impl Client {
             ops.extend(self.requests.burst());
         }
         self.call(ops).await;
-        self.pause_as_one_of_all(35).await;
+        self.pause_as_one_of_all(60).await;
     }
 
     fn batch(&mut self) -> Vec<Op> {
@@ -198,7 +198,21 @@ impl Client {
                     self.call(reads).await;
                 }
             }
+            20..35 => self.write_across_connections().await,
             _ => self.pause(200).await,
+        }
+    }
+
+    /// Gives writes up at once, so that they may commit while the next connection waits for its own.
+    async fn write_across_connections(&mut self) {
+        let Some(node) = self.session.node() else { return };
+        let (first, second) = (self.batch(), self.batch());
+        let timeout = std::mem::replace(&mut self.session.request_timeout, Duration::from_millis(1));
+        self.call(first).await;
+        self.session.request_timeout = timeout;
+        let node = if self.requests.rng.bool() { node } else { self.any_node() };
+        if self.session.connect(node).await.is_ok() {
+            self.call(second).await;
         }
     }
 
@@ -236,8 +250,14 @@ impl Client {
         // The session ends without this znode, or with a persistent one in its place.
         if let Some(path) = own.filter(|_| self.requests.one_in(3)) {
             let again = Op::Create(self.requests.creation(path.clone()));
-            let is_replaced = self.requests.one_in(4) && !path.contains("/m-");
-            self.call([Op::Delete(on(path))].into_iter().chain(is_replaced.then_some(again)).collect()).await;
+            let is_replaced = self.requests.rng.bool() && !path.contains("/m-");
+            let ops = [Op::Delete(on(path))].into_iter().chain(is_replaced.then_some(again));
+            // The leader may prepare the close before either has committed.
+            let closes = self.requests.rng.bool();
+            self.call(ops.chain(closes.then(|| Op::Close(Plain::default()))).collect()).await;
+            if closes {
+                return self.session.abandon();
+            }
         }
         self.pause(500).await;
         let (node, close) = (self.any_node(), Op::Close(Plain::default()));
@@ -246,29 +266,29 @@ impl Client {
             0 | 1 => {}
             // Creates are in flight before and after the close.
             2..5 => {
-                let mut twin = self.session.twin();
+                let mut second = self.session.second_client();
                 let write = self.requests.blind_write();
                 self.call(vec![before, close, after, write]).await;
-                twin.last_zxid = self.session.last_zxid;
-                if self.requests.rng.bool() && twin.connect(node).await.is_ok() {
-                    twin.call(vec![self.requests.read(false), self.requests.member()]).await;
+                second.last_zxid = self.session.last_zxid;
+                if self.requests.rng.bool() && second.connect(node).await.is_ok() {
+                    second.call(vec![self.requests.read(false), self.requests.member()]).await;
                 }
             }
             // The session moves, and its old connection stays open.
             5 | 6 => {
-                let mut twin = self.session.twin();
-                if twin.call_on(node, vec![before]).await.is_ok() {
+                let mut second = self.session.second_client();
+                if second.call_on(node, vec![before]).await.is_ok() {
                     let write = if self.requests.rng.bool() { after } else { multi(vec![after]) };
                     self.call(vec![write]).await;
                 }
             }
-            7 => self.session.twin().guess_password(node, self.requests.rng.usize(..16)).await,
+            7 => self.session.second_client().guess_password(node, self.requests.rng.usize(..16)).await,
             // A client that claims to have seen the future must be turned away.
             8 => {
-                let mut twin = self.session.twin();
-                twin.last_zxid += self.requests.rng.choice([1, 3, 100_000, 1 << 32]).unwrap_or(1);
-                if twin.connect(node).await.is_ok() {
-                    twin.call(vec![ping()]).await;
+                let mut second = self.session.second_client();
+                second.last_zxid += self.requests.rng.choice([1, 3, 100_000, 1 << 32]).unwrap_or(1);
+                if second.connect(node).await.is_ok() {
+                    second.call(vec![ping()]).await;
                 }
             }
             _ => return self.session.close().await,

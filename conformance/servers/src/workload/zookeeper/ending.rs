@@ -77,6 +77,22 @@ impl ZooKeeper {
         Ok(all)
     }
 
+    /// Sends each server more than its socket buffers hold, and then asks for more than they hold.
+    async fn fill_buffers(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        self.session.read_delay = Duration::from_millis(100);
+        for node in nemesis.all() {
+            let requests = async || {
+                self.session.call_on(node, self.requests.large_writes()).await?;
+                self.session.call_on(node, (0..4).flat_map(|_| self.requests.burst()).collect()).await
+            };
+            nemesis
+                .until(&format!("n{node} to respond to megabytes of pipelined requests"), requests)
+                .await?;
+        }
+        self.session.read_delay = Duration::ZERO;
+        Ok(())
+    }
+
     /// Keeps writing until no server has an ephemeral znode of another session. Returns one that stays.
     async fn await_expiry(
         &mut self,
@@ -130,6 +146,9 @@ impl ZooKeeper {
         // Restarts would repair what is wrong only in a server's memory.
         let znodes = self.read_trees(nemesis, &all).await?;
         let stays = self.await_expiry(nemesis, znodes).await?;
+        if !self.context.is_shared {
+            self.fill_buffers(nemesis).await?;
+        }
 
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.
         let create = async || self.session.call_on(all[0], vec![self.requests.member()]).await;

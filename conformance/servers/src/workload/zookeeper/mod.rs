@@ -84,6 +84,8 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
 impl Workload for ZooKeeper {
     type Op = Op;
 
+    const CLUSTERS_PER_CORE: usize = 4;
+
     const MESSAGE_FAULTS: &[(&str, Cause)] = &[
         // A follower serves old data, or the leader commits with a bare quorum.
         ("hold COMMIT to FOLLOWER_NODE", Cause::Always),
@@ -103,6 +105,10 @@ impl Workload for ZooKeeper {
         ("repeat next 6 notification", Cause::Failover),
         ("hold next 2 notification", Cause::Failover),
     ];
+
+    const SLOW_REPLICATION: &str = "delay 60ms all PROPOSAL,ACK";
+    const STALLED_FOLLOWER: &str = "hold all PROPOSAL to FOLLOWER_NODE";
+    const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
 
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
         let choices: [(&str, &[&str]); 8] = [
@@ -168,7 +174,8 @@ impl Workload for ZooKeeper {
         for &node in &nodes {
             tokio::spawn(monitor(context.clone(), node, Arc::clone(&leaders)));
             roles.extend([
-                (format!("reader{node}"), Role::Reader(node)),
+                (format!("reader{node}a"), Role::Reader(node)),
+                (format!("reader{node}b"), Role::Reader(node)),
                 (format!("writer{node}"), Role::Writer(node)),
                 (format!("pinger{node}"), Role::Pinger(node)),
             ]);
@@ -219,6 +226,10 @@ impl Workload for ZooKeeper {
     fn served_without(&self, lost: Node) -> Vec<String> {
         let others = self.context.nodes().into_iter().filter(|node| *node != lost);
         others.map(|node| format!("writer{node}")).collect()
+    }
+
+    fn dropped_by_isolated(node: Node) -> Option<String> {
+        Some(format!("pinger{node}"))
     }
 
     async fn finish(mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

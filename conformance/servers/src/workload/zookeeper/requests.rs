@@ -21,6 +21,9 @@ const FILES: usize = 16;
 /// The size of the znodes that make a snapshot take a while.
 const BALLAST_BYTES: i32 = 40_000;
 
+/// The size of the largest requests. ZooKeeper's `jute.maxbuffer` is 1 MiB.
+const LARGE_BYTES: i32 = 300_000;
+
 /// The queue is shortened once it has this many znodes.
 const QUEUE_MAX: usize = 12;
 
@@ -376,6 +379,15 @@ impl Requests {
             [small, Op::GetData(on(self.large(number % self.layout.ballast.max(1))))]
         };
         (0..40).flat_map(pair).collect()
+    }
+
+    /// More bytes than a server holds for one connection. The version is wrong, so they fill no log.
+    pub(super) fn large_writes(&mut self) -> Vec<Op> {
+        let path = self.hot();
+        let write = |_| {
+            Op::SetData(Call { version: Some(i32::MAX), size: Some(LARGE_BYTES), ..self.write(path.clone()) })
+        };
+        (0..20).map(write).collect()
     }
 
     /// The next read of a sweep through the znodes that are seldom written.

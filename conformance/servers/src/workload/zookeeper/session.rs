@@ -19,7 +19,7 @@ use super::connection::{Broken, Connection, frame};
 use crate::workload::Context;
 
 /// How long a client waits for a response, unless it is told otherwise.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request with its response filled in.
 #[derive(Debug, Clone)]
@@ -95,7 +95,9 @@ pub(super) struct Session {
     credentials: Option<(i64, Vec<u8>)>,
     /// The timeout that it asks for, or was granted.
     pub(super) timeout: Duration,
-    pub(super) patience: Duration,
+    pub(super) request_timeout: Duration,
+    /// How long it lets the responses to its requests pile up.
+    pub(super) read_delay: Duration,
     pub(super) user: Option<&'static str>,
     pub(super) last_zxid: i64,
     pub(super) watches: Watches,
@@ -114,7 +116,8 @@ impl Session {
             name: format!("{client}.1"),
             credentials: None,
             timeout,
-            patience: PATIENCE,
+            request_timeout: REQUEST_TIMEOUT,
+            read_delay: Duration::ZERO,
             user: None,
             last_zxid: 0,
             watches: Watches::default(),
@@ -125,7 +128,7 @@ impl Session {
     }
 
     /// A second client of the same session.
-    pub(super) fn twin(&self) -> Self {
+    pub(super) fn second_client(&self) -> Self {
         Self {
             name: format!("{}b", self.name),
             credentials: self.credentials.clone(),
@@ -217,7 +220,7 @@ impl Session {
     /// Returns whether the server accepts the session.
     async fn handshake(&mut self, node: Node, password: Vec<u8>) -> Result<bool, String> {
         (self.connection, self.answered) = (None, 0);
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.request_timeout;
         let opened = Connection::open(node, &self.context.addresses[&node], deadline).await;
         let mut connection = opened.map_err(|broken| format!("n{node}: {}", self.fail(node, broken)))?;
         let connect = Connect {
@@ -299,9 +302,12 @@ impl Session {
                 op,
             ));
         }
-        let mut result = connection.send(&frames, Instant::now() + self.patience).await;
+        let mut result = connection.send(&frames, Instant::now() + self.request_timeout).await;
+        if !self.read_delay.is_zero() {
+            sleep(self.read_delay).await;
+        }
         while let (Ok(()), Some((_, xid, code, op))) = (&result, waiting.front()) {
-            let answered = match self.receive(Instant::now() + self.patience).await {
+            let answered = match self.receive(Instant::now() + self.request_timeout).await {
                 Ok((header, body)) if header.xid == *xid => reply(op.clone(), *code, header, &body),
                 Ok((header, _)) => {
                     Err(Broken::Invalid(format!("a response with xid {}, expected {xid}", header.xid)))
