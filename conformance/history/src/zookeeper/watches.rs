@@ -66,7 +66,7 @@ impl Watches {
 
 /// The responses and events of a connection in the order of their arrival, if the history has that order and their zxids.
 fn stream(index: &Index<'_>, lines: &[usize]) -> Option<Vec<usize>> {
-    let mut stream = Vec::new();
+    let (mut stream, mut is_restoring) = (Vec::new(), false);
     for &at in lines {
         let entry = &index.entries[at];
         match &index.lines[at].op {
@@ -74,10 +74,15 @@ fn stream(index: &Index<'_>, lines: &[usize]) -> Option<Vec<usize>> {
             op if op.header().is_some() && entry.is_answered() => {
                 stream.push((entry.zxid.and(entry.xid)?, false, at))
             }
+            Op::SetWatches(_) => is_restoring = true,
             _ => {}
         }
     }
     stream.sort_by_key(|&(xid, is_event, _)| (xid, is_event));
+    // The events of restored watches come before the response, which never came.
+    if is_restoring {
+        stream.truncate(stream.iter().rposition(|(_, is_event, _)| !is_event).map_or(0, |last| last + 1));
+    }
     Some(stream.into_iter().map(|(.., at)| at).collect())
 }
 
