@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 /// The polling interval.
 pub(super) const POLL: Duration = Duration::from_millis(40);
 
-/// A wait ends at the latest after this many times its limit.
-const SLOWDOWN_MAX: u32 = 3;
+/// A wait ends at the latest after this many times its limit. That outlasts the other clusters of a default run.
+const SLOWDOWN_MAX: u32 = 4;
 
 /// Reading the run delays scans all processes.
 const RUN_DELAY_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,6 +51,11 @@ impl Deadline {
 
     pub(super) fn elapsed(&self) -> Duration {
         self.began.elapsed()
+    }
+
+    /// Whether less than half of the time so far has counted.
+    pub(super) fn was_slow(&self) -> bool {
+        self.counted < self.elapsed() / 2
     }
 
     /// Waits for one polling interval. `run_delays` says how long each server has waited for a core so far.
@@ -128,6 +133,6 @@ mod tests {
         };
         assert_eq!(end(0.5), Some((60, Expiry::Due)));
         assert_eq!(end(2.0), Some((120, Expiry::Due)));
-        assert_eq!(end(10.0), Some((180, Expiry::Overloaded)));
+        assert_eq!(end(10.0), Some((240, Expiry::Overloaded)));
     }
 }

@@ -18,6 +18,7 @@ mod round;
 mod rounds;
 mod schedule;
 mod status;
+mod throttle;
 mod zookeeper;
 
 use std::collections::BTreeMap;
@@ -34,9 +35,6 @@ use crate::Launch;
 use nemesis::Nemesis;
 use recorder::Recorder;
 use status::Statuses;
-
-/// The shortest pause between two requests while the clients are throttled. It is far below any session timeout.
-const THROTTLED: Duration = Duration::from_millis(150);
 
 /// The clusters that a workload runs on.
 pub(crate) enum Clusters {
@@ -120,10 +118,9 @@ impl<T> Context<T> {
         self.addresses.keys().copied().collect()
     }
 
-    /// Waits between two requests, for up to this many milliseconds.
-    async fn pause(&self, rng: &mut Rng, at_most_ms: u64) {
-        let pause = Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown;
-        tokio::time::sleep(if self.statuses.is_throttled() { pause.max(THROTTLED) } else { pause }).await;
+    /// Draws the time between two requests, which at full speed is up to this many milliseconds.
+    fn pause(&self, rng: &mut Rng, at_most_ms: u64) -> Duration {
+        (Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown).max(throttle::shortest_pause())
     }
 }
 

@@ -10,6 +10,7 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
+use super::throttle::Throttle;
 use super::{Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
 use crate::faults::Injection;
 use crate::nodes::{Nodes, tells_of_taken_port};
@@ -341,10 +342,18 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     ) -> Result<R, Stop> {
         let mut deadline =
             Deadline::new(RECOVERY.max(self.nodes.as_ref().map_or(Duration::ZERO, Nodes::ready_timeout) / 2));
-        let statuses = scopeguard::guard(self.context.statuses.clone(), |statuses| statuses.throttle(false));
+        let mut throttle = None;
         loop {
-            self.watch()?;
-            statuses.throttle(deadline.elapsed() > THROTTLE_AFTER);
+            self.watch().map_err(|stop| match stop {
+                // Kafka exits if it cannot register within a minute.
+                Stop::Violated(_, why) if throttle.is_some() && deadline.was_slow() => {
+                    Stop::Inconclusive(format!("the machine was overloaded, and {why}"))
+                }
+                stop => stop,
+            })?;
+            if deadline.elapsed() > THROTTLE_AFTER {
+                throttle.get_or_insert_with(Throttle::new);
+            }
             let cause = match timeout(ATTEMPT_MAX, attempt()).await {
                 Ok(Ok(result)) => return Ok(result),
                 Ok(Err(cause)) => cause,

@@ -21,7 +21,6 @@ struct Shared {
     served: BTreeSet<String>,
     left_out: BTreeSet<String>,
     panic: Option<String>,
-    is_throttled: bool,
 }
 
 /// Clones share it.
@@ -83,15 +82,6 @@ impl Statuses {
 
     pub(super) fn panic(&self) -> Option<String> {
         lock(&self.0).panic.clone()
-    }
-
-    /// Slows the clients down, so that their load cannot be why a cluster takes long.
-    pub(super) fn throttle(&self, is_throttled: bool) {
-        lock(&self.0).is_throttled = is_throttled;
-    }
-
-    pub(super) fn is_throttled(&self) -> bool {
-        lock(&self.0).is_throttled
     }
 
     /// Describes the first client that has succeeded before this time, but not since.

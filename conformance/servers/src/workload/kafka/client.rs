@@ -179,7 +179,7 @@ impl Client {
     }
 
     pub(super) async fn pause(&mut self, at_most_ms: u64) {
-        self.shared.context.pause(&mut self.rng, at_most_ms).await;
+        tokio::time::sleep(self.shared.context.pause(&mut self.rng, at_most_ms)).await;
     }
 
     pub(super) fn begin(&self, node: Node, op: Op) -> Pending<Op> {

@@ -134,8 +134,7 @@ impl Client {
 
     /// Waits for up to this many milliseconds.
     async fn pause(&mut self, at_most_ms: u64) {
-        let time = Duration::from_millis(self.requests.rng.u64(1..=at_most_ms));
-        self.session.listen(time * self.context.slowdown).await;
+        self.session.listen(self.context.pause(&mut self.requests.rng, at_most_ms)).await;
     }
 
     /// A pause that keeps the load the same for any number of servers.
