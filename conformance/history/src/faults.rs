@@ -10,6 +10,8 @@ pub(crate) struct Faults {
     absences: BTreeMap<Node, Vec<(Time, Time, usize)>>,
     /// When each node may have been ending or starting: from and until. Sorted.
     restarts: BTreeMap<Node, Vec<(Time, Time)>>,
+    /// Likewise, when it may have ended without a clean shutdown.
+    crashes: BTreeMap<Node, Vec<(Time, Time)>>,
     /// The start and end of every fault and repair. Sorted.
     changes: Vec<(Time, Time)>,
     /// The start of the last `recovered`, unless anything but a clean restart follows it.
@@ -41,6 +43,12 @@ impl Faults {
                     }
                     _ => {}
                 }
+                if matches!(
+                    (action, operation.is_ok()),
+                    (Action::Kill | Action::Wipe, _) | (Action::Stop, false)
+                ) {
+                    faults.crashes.entry(*node).or_default().push((start, end));
+                }
                 if matches!(action, Action::Kill | Action::Stop | Action::Start | Action::Wipe) {
                     faults.restarts.entry(*node).or_default().push((start, end));
                 }
@@ -60,6 +68,11 @@ impl Faults {
     pub(crate) fn may_restart(&self, node: Option<Node>, from: Time, until: Time) -> bool {
         let Some(node) = node else { return true };
         self.restarts.get(&node).is_some_and(|restarts| overlap(restarts, from, until))
+    }
+
+    /// Like [`Self::may_restart`], without clean shutdowns.
+    pub(crate) fn may_crash(&self, node: Option<Node>, from: Time, until: Time) -> bool {
+        node.is_none_or(|node| self.crashes.get(&node).is_some_and(|crashes| overlap(crashes, from, until)))
     }
 
     /// Whether any fault began or ended within this time.

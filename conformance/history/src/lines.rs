@@ -48,13 +48,29 @@ pub(crate) fn parse(text: &str) -> Result<History, String> {
         ));
     }
     // Each client's file may begin with the same line.
-    let lines = lines.filter(|(_, line)| *line != first);
+    let lines: Vec<_> = lines.filter(|(_, line)| *line != first).collect();
     let operations = match header.history.as_str() {
-        kafka::Op::NAME => Operations::Kafka(lines.map(operation).collect::<Result<_, _>>()?),
-        zookeeper::Op::NAME => Operations::ZooKeeper(lines.map(operation).collect::<Result<_, _>>()?),
+        kafka::Op::NAME => Operations::Kafka(operations(&lines)?),
+        zookeeper::Op::NAME => Operations::ZooKeeper(operations(&lines)?),
         other => return Err(format!("line {number}: found {other:?}; begin with {FIRST_LINES}")),
     };
     Ok(History { header, operations })
+}
+
+/// Parsing takes longer than the checks, so each core gets a part.
+fn operations<T: Protocol>(lines: &[(usize, &str)]) -> Result<Vec<Operation<T>>, String> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let parts: Vec<_> = lines
+            .chunks(lines.len() / cores + 1)
+            .map(|part| scope.spawn(|| part.iter().copied().map(operation).collect::<Result<Vec<_>, _>>()))
+            .collect();
+        let mut all = Vec::with_capacity(lines.len());
+        for part in parts {
+            all.extend(part.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        }
+        Ok(all)
+    })
 }
 
 fn operation<T: Protocol>((number, line): (usize, &str)) -> Result<Operation<T>, String> {

@@ -88,7 +88,15 @@ pub(crate) fn listing<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> S
         };
         format!("{:>8} {what}", seconds(operation.start - origin))
     };
-    shown(all, anomaly).into_iter().map(line).collect::<Vec<_>>().join("\n")
+    let shown = shown(all, anomaly);
+    let mut omitted = in_order(all, faults(all).filter(|at| !shown.contains(at))).into_iter().peekable();
+    let mut lines = Vec::new();
+    for &at in &shown {
+        let count = std::iter::from_fn(|| omitted.next_if(|fault| all[*fault].start < all[at].start)).count();
+        lines.extend((count > 0).then(|| format!("{:>8} faults and repairs not shown: {count}", "…")));
+        lines.push(line(at));
+    }
+    lines.join("\n")
 }
 
 /// The lanes of a diagram: nodes, then clients. `None` stands for a node that the client did not know.

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use super::end_offsets::{self, EndOffset};
 use super::index::{All, Index, PartitionOperations, Seen, TopicOperations, ok};
-use super::{Fetch, LATEST, Metadata, Produce, Record};
+use super::{Fetch, LATEST, Metadata, Produce, Record, Topic};
 use crate::faults::Faults;
 use crate::operation::Time;
 
@@ -29,7 +29,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    fn of(topic: &TopicOperations<'_>) -> Self {
+    fn of(topic: &TopicOperations<'_>, produces: &[Seen<'_, Produce>]) -> Self {
         let has = |key: &str, test: &dyn Fn(&str) -> bool| topic.values(key).any(test);
         let is_below =
             |limit: i64| move |value: &str| value.parse().is_ok_and(|value| (0..limit).contains(&value));
@@ -44,9 +44,22 @@ impl Settings {
             is_unclean: has("unclean.leader.election.enable", &|value| value.eq_ignore_ascii_case("true")),
             has_append_time: has("message.timestamp.type", &|value| value == "LogAppendTime"),
             is_deleted: !topic.deletions.is_empty(),
-            min_isr: min_isr.filter(|_| is_always_set).unwrap_or(1),
+            min_isr: described_min_isr(topic, produces).or(min_isr.filter(|_| is_always_set)).unwrap_or(1),
         }
     }
+}
+
+/// The value of a topic's only change, if every node that got a write had described it before the first write.
+fn described_min_isr(topic: &TopicOperations<'_>, produces: &[Seen<'_, Produce>]) -> Option<usize> {
+    const KEY: &str = "min.insync.replicas";
+    let ([change], Some(first)) = (&topic.changes[..], produces.first()) else { return None };
+    let value = change.op.config.get(KEY)?;
+    let has_it = |one: &Seen<'_, Topic>| one.ended() < first.start && one.op.config.get(KEY) == Some(value);
+    let nodes: Vec<_> = ok(&topic.descriptions).filter(has_it).filter_map(|one| one.node).collect();
+    value
+        .parse()
+        .ok()
+        .filter(|_| produces.iter().all(|one| one.node.is_some_and(|node| nodes.contains(&node))))
 }
 
 /// Records that were sent together, and all attempts to send them.
@@ -136,7 +149,11 @@ impl<'a> Log<'a> {
         name: (&'a str, i32),
         operations: &'a PartitionOperations<'a>,
     ) -> Self {
-        let settings = index.topics.get(name.0).map(Settings::of).unwrap_or_default();
+        let settings = index
+            .topics
+            .get(name.0)
+            .map(|topic| Settings::of(topic, &operations.produces))
+            .unwrap_or_default();
         let mut log = Self {
             name,
             operations,

@@ -101,6 +101,8 @@ struct Context<T> {
     addresses: Arc<BTreeMap<Node, String>>,
     /// Each node's id in Kafka's protocol.
     ids: Arc<BTreeMap<Node, i32>>,
+    /// How many of the nodes vote. The others are only brokers.
+    voters: usize,
     /// The settings that the nodes were given.
     settings: Arc<BTreeMap<String, String>>,
     /// Unique to the round. All topics, groups or znodes begin with it.

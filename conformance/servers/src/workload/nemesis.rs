@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_conformance_history::operation::{Action, Fault, Node, Protocol};
+use highwater_conformance_history::operation::{Action, Fault, Node, Outcome, Protocol};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::{self, Capability};
 use highwater_proxy::{Messages, Rule, RuleId, Violation};
@@ -129,10 +129,22 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Stops a node cleanly if it can be, and otherwise kills it.
     pub(super) fn stop(&mut self, node: Node) -> Result<(), Stop> {
-        let (running, is_clean) = (self.take_down(&[node]), self.can(Capability::GracefulStop));
-        self.apply(Action::Stop, running, |nodes, node| {
-            if is_clean { nodes.stop_within(node, STOP_TIMEOUT).map(drop) } else { nodes.kill(node) }
-        })
+        if !self.can(Capability::GracefulStop) {
+            return self.kill(&[node]);
+        }
+        if self.take_down(&[node]).is_empty() {
+            return Ok(());
+        }
+        self.watch()?;
+        let pending = self.record(Action::Stop, vec![node], Vec::new());
+        let stopped = self.nodes.as_mut().map_or(Ok(true), |nodes| nodes.stop_within(node, STOP_TIMEOUT));
+        match stopped.map_err(|fault| Stop::Inconclusive(fault.to_string()))? {
+            true => pending.ok(|_| {}),
+            false => {
+                pending.end(Outcome::Unknown, Some("it did not exit, and was killed".to_owned()), |_| {})
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn start(&mut self, nodes: &[Node]) -> Result<(), Stop> {
@@ -245,7 +257,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             messages.clear();
             self.record_text(
                 Action::Release,
-                Some(format!("it matched {}", status.map_or(0, |status| status.matched))),
+                Some(format!(
+                    "messages that the rule matched: {}",
+                    status.map_or(0, |status| status.matched)
+                )),
             );
         }
     }

@@ -15,6 +15,7 @@ const OPERATION_BYTES: usize = 400;
 struct Recorded<T> {
     operations: Vec<Operation<T>>,
     bytes: usize,
+    is_closed: bool,
 }
 
 /// Clones share the history.
@@ -39,7 +40,7 @@ impl<T> Recorder<T> {
     pub(super) fn new() -> Self {
         Self {
             origin: Instant::now(),
-            recorded: Arc::new(Mutex::new(Recorded { operations: Vec::new(), bytes: 0 })),
+            recorded: Arc::new(Mutex::new(Recorded { operations: Vec::new(), bytes: 0, is_closed: false })),
         }
     }
 
@@ -58,8 +59,15 @@ impl<T> Recorder<T> {
     /// Adds an operation that has ended.
     pub(super) fn add(&self, operation: Operation<T>) {
         let mut recorded = lock(&self.recorded);
-        recorded.bytes += OPERATION_BYTES;
-        recorded.operations.push(operation);
+        if !recorded.is_closed {
+            recorded.bytes += OPERATION_BYTES;
+            recorded.operations.push(operation);
+        }
+    }
+
+    /// Ends the history. No write may be waiting.
+    pub(super) fn close(&self) {
+        lock(&self.recorded).is_closed = true;
     }
 
     /// Counts the size of something that a server returned, and that an operation keeps.

@@ -60,6 +60,8 @@ struct Cluster {
     addresses: BTreeMap<Node, String>,
     ids: BTreeMap<Node, i32>,
     settings: BTreeMap<String, String>,
+    /// How many nodes are not controllers.
+    brokers_alone: usize,
 }
 
 pub(super) fn play<W: Workload>(
@@ -70,7 +72,7 @@ pub(super) fn play<W: Workload>(
     let (mut rng, statuses) = (Rng::with_seed(round.seed), Statuses::default());
     let runtime =
         crate::system::runtime(Builder::new_multi_thread().worker_threads(1).max_blocking_threads(4))?;
-    let Cluster { nodes, can, addresses, ids, settings } = match clusters {
+    let Cluster { nodes, can, addresses, ids, settings, brokers_alone } = match clusters {
         Clusters::Launched(launch) => launch_cluster::<W>(&runtime, launch, round, &mut rng, &statuses)?,
         Clusters::Brokers(addresses) => Cluster {
             ids: addresses.keys().map(|id| (*id, *id)).collect(),
@@ -88,6 +90,7 @@ pub(super) fn play<W: Workload>(
         statuses: statuses.clone(),
         addresses: Arc::new(addresses),
         ids: Arc::new(ids),
+        voters: size - brokers_alone,
         settings: Arc::new(settings),
         prefix: match &nodes {
             Some(nodes) => nodes.topic_prefix().to_owned(),
@@ -115,7 +118,11 @@ pub(super) fn play<W: Workload>(
         nodes: size,
         faults: faults.len(),
         last_faults: faults.split_off(faults.len().saturating_sub(10)),
-        history: W::Op::history(operations).described(format!("seed {}, {size} nodes{shown}", round.seed)),
+        history: W::Op::history(operations).described(format!(
+            "seed {}, {size} nodes, {} voters{shown}",
+            round.seed,
+            size - brokers_alone
+        )),
         stop,
         violations,
         left_out: statuses.left_out(),
@@ -171,11 +178,15 @@ fn launch_cluster<W: Workload>(
         }
     }
     let (starter, ids) = (Starter::new(Arc::clone(launch))?, (1..).take(size).collect::<Vec<i32>>());
+    // Beside three voters, brokers can fail without the quorum, and follow it as observers.
+    let has_roles = !launch.is_ensemble() && launch.uses("process.roles") && rng.bool();
+    let brokers_alone: Vec<i32> = ids.iter().copied().skip(3).filter(|_| has_roles).collect();
     let start = |settings: &BTreeMap<String, String>| {
         // Only proxies can hold single messages.
         let plan = starter.plan(&ids, settings);
         let plan = Plan {
             method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
+            brokers_alone: brokers_alone.clone(),
             ..plan
         };
         starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
@@ -194,7 +205,7 @@ fn launch_cluster<W: Workload>(
     };
     let mut can = starter.capabilities();
     can.retain(|capability| size > 1 || *capability != Capability::Links);
-    Ok(Cluster { can, ..cluster })
+    Ok(Cluster { can, brokers_alone: brokers_alone.len(), ..cluster })
 }
 
 fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {

@@ -363,7 +363,11 @@ impl<W: Workload> Schedule<'_, '_, W> {
             }
             Sequence::LaggingFollower => {
                 self.remove(&[follower], ANY)?;
-                self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..4000))).await?;
+                // After the longer time, it needs a snapshot.
+                let at_most_ms = if self.rng.u8(..4) == 0 { 9000 } else { 4000 };
+                self.nemesis
+                    .sleep(Duration::from_millis(self.rng.u64(at_most_ms - 2500..at_most_ms)))
+                    .await?;
                 if !(self.rng.bool() && self.return_stalled(follower).await?) {
                     self.nemesis.repair()?;
                     match self.rng.bool() {

@@ -29,3 +29,17 @@ impl Drop for Throttle {
 pub(super) fn shortest_pause() -> Duration {
     if COUNT.load(Relaxed) > 0 { PAUSE } else { Duration::ZERO }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_slow_until_the_last_throttle_is_dropped() {
+        let (first, second) = (Throttle::new(), Throttle::new());
+        drop(first);
+        assert_eq!(shortest_pause(), PAUSE);
+        drop(second);
+        assert_eq!(shortest_pause(), Duration::ZERO);
+    }
+}

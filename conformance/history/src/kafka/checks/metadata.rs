@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::anomaly::{Checked, ensure};
-use crate::kafka::index::{Index, Seen, ok};
+use crate::kafka::index::{Index, Seen, TopicOperations, ok};
 use crate::kafka::log::Log;
 use crate::kafka::{ListTopics, Metadata, Topic};
 use crate::operation::{NEVER, Node};
@@ -93,6 +93,15 @@ pub(super) fn topic_changes_stay(index: &Index<'_>) -> Checked {
     Ok(())
 }
 
+/// The topic that was deleted before `NAME#2` was created is `NAME`, and so on.
+fn predecessor<'a>(index: &'a Index<'a>, topic: &str) -> Option<&'a TopicOperations<'a>> {
+    let (name, number) = topic.split_once('#')?;
+    match number.parse::<u32>().ok()?.checked_sub(1)? {
+        1 => index.topics.get(name),
+        earlier => index.topics.get(format!("{name}#{earlier}").as_str()),
+    }
+}
+
 pub(super) fn settings_stay(index: &Index<'_>) -> Checked {
     for (name, topic) in &index.topics {
         for description in ok(&topic.descriptions) {
@@ -113,6 +122,23 @@ pub(super) fn settings_stay(index: &Index<'_>) -> Checked {
                 let changes = || {
                     topic.creations.iter().chain(&topic.changes).filter(|one| one.op.config.contains_key(key))
                 };
+                if listing.op.topics.contains_key(*name) && changes().all(|one| one.op.config[key] != *value)
+                {
+                    let inherited = predecessor(index, name).and_then(|earlier| {
+                        earlier
+                            .creations
+                            .iter()
+                            .chain(&earlier.changes)
+                            .find(|one| one.op.config.get(key) == Some(value))
+                    });
+                    ensure!(
+                        inherited.is_none(),
+                        [inherited.copied(), topic.creations.clone(), newest, listing, description],
+                        "that a topic's settings are deleted with it",
+                        "{} gives {key}={value} for {name}, which only an earlier topic with that name had",
+                        description.place()
+                    );
+                }
                 let applied = changes()
                     .filter(|one| one.is_ok() && one.ended() < newest.start)
                     .max_by_key(|one| one.start);

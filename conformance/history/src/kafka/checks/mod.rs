@@ -108,7 +108,7 @@ fn context(index: &Index<'_>, log: &Log<'_>) -> Vec<usize> {
         .topics
         .get(log.topic())
         .into_iter()
-        .flat_map(|topic| topic.creations.iter().chain(&topic.changes));
+        .flat_map(|topic| topic.creations.iter().chain(&topic.changes).chain(&topic.descriptions));
     let leaders = log.leaders.values().map(|one| one.at);
     settings
         .map(|one| one.at)

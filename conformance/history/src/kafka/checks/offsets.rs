@@ -87,7 +87,7 @@ pub(super) fn committed_offsets_are_in_range(log: &Log<'_>) -> Checked {
     Ok(())
 }
 
-/// Kafka writes the log start offset to disk only now and then, so this holds only until the node restarts.
+/// Kafka writes the log start offset to disk only now and then, so this holds only until the node crashes.
 pub(super) fn deleted_records_stay_deleted(log: &Log<'_>) -> Checked {
     let mut by_node: BTreeMap<Option<Node>, Vec<_>> = BTreeMap::new();
     for deletion in log.binding(&log.operations.deletions) {
@@ -124,14 +124,17 @@ pub(super) fn deleted_records_stay_deleted(log: &Log<'_>) -> Checked {
     by_node.values_mut().for_each(|all| all.sort_by_key(|(one, _)| one.end));
     for (start, at, operation) in log_starts(log) {
         let Some(all) = by_node.get(&operation.node) else { continue };
-        let Some((deletion, views)) =
-            all[..all.partition_point(|(one, _)| one.ended() < operation.start)].last()
+        // The last deletion may have asked for less than the one before it.
+        let earlier = all[..all.partition_point(|(one, _)| one.ended() < operation.start)].iter();
+        let Some((deletion, views)) = earlier.rev().take(2).max_by_key(|(one, _)| (one.op.offset, one.end))
         else {
             continue;
         };
         ensure!(
             start >= deletion.op.offset
-                || log.faults.may_restart(operation.node, deletion.start, operation.ended()),
+                || log.faults.may_crash(operation.node, deletion.start, operation.ended())
+                || !views.is_empty()
+                    && log.faults.may_restart(operation.node, deletion.start, operation.ended()),
             [*deletion, views.clone(), at],
             "that deleted records stay deleted",
             "{log} starts at offset {start} on {}, after it was deleted up to {}",
@@ -196,7 +199,10 @@ pub(super) fn lookups_find_the_first_record(log: &Log<'_>) -> Checked {
                 has >= time && lookup.op.found_timestamp.is_none_or(|found| found == has),
                 [entry.read, lookup] at entry.offset,
                 "the first record at or after that time, with its timestamp",
-                "{} gave offset {} of {log} for the time {time}{}, but its record has the timestamp {has}", lookup.place(), entry.offset, lookup.op.found_timestamp.map(|found| format!(", with the timestamp {found}")).unwrap_or_default()
+                "{} gave offset {} of {log} for the time {time}{}, but its record has the timestamp {has}",
+                lookup.place(),
+                entry.offset,
+                lookup.op.found_timestamp.map(|found| format!(", with the timestamp {found}")).unwrap_or_default()
             );
         }
         let end = log.end_offsets.get(&lookup.at);

@@ -112,7 +112,9 @@ pub(super) fn sequences_have_no_gaps(log: &Log<'_>) -> Checked {
         let expected = if after.epoch == before.epoch { next_sequence(first) } else { 0 };
         let is_next = i64::from(after.sequence) == expected;
         let may_hide_batches = log.settings.is_compacted || !log.was_read(from + first.len(), to);
-        let is_later = (after.epoch, after.sequence) > (before.epoch, before.sequence);
+        let ahead = after.sequence.wrapping_sub(before.sequence) & i32::MAX;
+        let is_later =
+            after.epoch > before.epoch || after.epoch == before.epoch && (1..1 << 30).contains(&ahead);
         ensure!(
             is_next && after.epoch >= before.epoch || is_later && may_hide_batches,
             [first.first(), first_witness, second.first(), witness] at to,

@@ -102,7 +102,10 @@ impl Admin {
         let has_ids = client.version::<ProduceRequest>(node, BY_ID).await? == BY_ID
             && client.version::<FetchRequest>(node, BY_ID).await? == BY_ID;
         let replicas = lock(&client.shared.view).replication_factor();
-        let config = BTreeMap::from([(SETTING.to_owned(), (SETTING_FROM + self.count).to_string())]);
+        // A topic without the setting must not get that of an earlier topic with its name.
+        let config = BTreeMap::from_iter(
+            client.rng.bool().then(|| (SETTING.to_owned(), (SETTING_FROM + self.count).to_string())),
+        );
         let (name, incarnation) = match self.deleted.take().filter(|_| has_ids) {
             Some(deleted) => (deleted.name, deleted.incarnation + 1),
             None => (format!("{}{TEMPORARY}{}-{}", client.shared.context.prefix, client.name, self.count), 0),
@@ -163,32 +166,7 @@ impl Admin {
 
     async fn configure(&mut self) -> Result<(), Failure> {
         let (partition, value) = (self.any().1.clone(), (SETTING_FROM + self.count).to_string());
-        let configs = vec![AlterableConfig {
-            name: SETTING.into(),
-            config_operation: 0,
-            value: Some(value.as_str().into()),
-        }];
-        let resources = vec![AlterConfigsResource {
-            resource_type: TOPIC,
-            resource_name: partition.name.clone(),
-            configs,
-        }];
-        let op =
-            Topic { topic: partition.topic, partitions: None, config: [(SETTING.to_owned(), value)].into() };
-        let pending = self.client.begin(self.node, Op::AlterConfigs(op));
-        let result = self
-            .client
-            .ask(
-                self.node,
-                IncrementalAlterConfigsRequest { resources, validate_only: false },
-                i16::MAX,
-                ADMIN_TIMEOUT,
-            )
-            .await;
-        let result = result.and_then(|response| {
-            check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
-        });
-        record(pending, &result, |_, ()| {});
+        let result = alter_configs(&mut self.client, self.node, &partition, &[(SETTING, value)]).await;
         self.retire_unless(&partition.name, &result);
         result
     }
@@ -213,16 +191,50 @@ impl Admin {
         );
         // A node that lists this topic cannot describe an earlier one with its name.
         if lock(&self.client.shared.view).at(replica, &partition).is_some() {
-            describe(&mut self.client, replica, &partition).await;
+            drop(describe(&mut self.client, replica, &partition, SETTING).await);
         }
     }
 }
 
-async fn describe(client: &mut Client, node: Node, partition: &Partition) {
+/// Changes settings of the partition's topic.
+pub(super) async fn alter_configs(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    config: &[(&str, String)],
+) -> Result<(), Failure> {
+    let set = |(key, value): &(&str, String)| AlterableConfig {
+        name: (*key).into(),
+        config_operation: 0,
+        value: Some(value.as_str().into()),
+    };
+    let resources = vec![AlterConfigsResource {
+        resource_type: TOPIC,
+        resource_name: partition.name.clone(),
+        configs: config.iter().map(set).collect(),
+    }];
+    let config = config.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
+    let pending = client
+        .begin(node, Op::AlterConfigs(Topic { topic: partition.topic.clone(), partitions: None, config }));
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let result = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await.and_then(|response| {
+        check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+    });
+    record(pending, &result, |_, ()| {});
+    result
+}
+
+/// Returns one setting of the partition's topic.
+pub(super) async fn describe(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    key: &str,
+) -> Result<Str, Failure> {
     let resource = DescribeConfigsResource {
         resource_type: TOPIC,
         resource_name: partition.name.clone(),
-        configuration_keys: Some(vec![SETTING.into()]),
+        configuration_keys: Some(vec![key.into()]),
     };
     let op = Topic { topic: partition.topic.clone(), ..Topic::default() };
     let pending = client.begin(node, Op::DescribeConfigs(op.clone()));
@@ -240,16 +252,17 @@ async fn describe(client: &mut Client, node: Node, partition: &Partition) {
             result
                 .configs
                 .into_iter()
-                .find(|config| config.name == SETTING)
+                .find(|config| config.name == key)
                 .and_then(|config| config.value)
                 .ok_or_else(|| Failure::missing("setting"))
         });
     record_read(pending, &result, |recorded, value| {
         *recorded = Op::DescribeConfigs(Topic {
-            config: [(SETTING.to_owned(), value.chars().take(40).collect())].into(),
+            config: [(key.to_owned(), value.chars().take(40).collect())].into(),
             ..op
         });
     });
+    result
 }
 
 pub(super) async fn delete_topic(

@@ -22,7 +22,7 @@ const HOT_KEYS: u32 = 8;
 const COLD_KEYS: u32 = 400;
 
 /// A response with more records or bytes than this did not come from what these clients wrote.
-const RECORDS_MAX: usize = 500_000;
+pub(super) const RECORDS_MAX: usize = 500_000;
 const BYTES_MAX: usize = 256 << 20;
 
 /// How much of a changed key or value a history keeps.

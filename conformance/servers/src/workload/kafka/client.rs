@@ -258,3 +258,18 @@ impl Client {
         self.send(node, request, highest).await?.response(wait).await
     }
 }
+
+/// Tries each node until one succeeds. With ZooKeeper, only the controller changes topics.
+pub(super) async fn at_any_node<T>(
+    client: &mut Client,
+    request: impl AsyncFn(&mut Client, Node) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let mut result = Err(Failure::Unsent("there is no node".to_owned()));
+    for node in client.shared.context.nodes() {
+        result = request(client, node).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}

@@ -11,9 +11,15 @@ use highwater_wire::messages::offset_commit::request::{
 use highwater_wire::messages::offset_delete::request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use highwater_wire::messages::offset_fetch::request::OffsetFetchRequestTopic;
+use highwater_wire::messages::offset_fetch::request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use highwater_wire::messages::offset_fetch::response::{
+    OffsetFetchResponsePartition, OffsetFetchResponseTopic,
+};
 use highwater_wire::messages::{
-    DeleteGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    DeleteGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest,
+    OffsetFetchRequest, OffsetFetchResponse,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -23,8 +29,9 @@ use super::topics::Partition;
 use crate::application::{COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_COORDINATOR};
 use crate::workload::recorder::lock;
 
-/// The first version of OffsetFetch that can ask for all topics.
+/// The first version of OffsetFetch that can ask for all topics, and the last that names them.
 const FETCH_ALL_TOPICS: i16 = 2;
+const FETCH_GROUPS_BY_NAME: i16 = 9;
 
 /// Longer than Kafka's `offsets.commit.timeout.ms`.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(7);
@@ -126,6 +133,59 @@ pub(super) async fn commit(
     all
 }
 
+pub(super) async fn commit_at_coordinator(
+    client: &mut Client,
+    from: &Membership,
+    partitions: &[Partition],
+) -> Result<(), Failure> {
+    let node = coordinator(client, &from.group).await?;
+    commit(client, node, from, partitions).await
+}
+
+/// Sends OffsetFetch for one group or for a list of groups, at random. Returns the response in the first form.
+async fn offset_fetch(
+    client: &mut Client,
+    node: Node,
+    group: &str,
+    name: &Str,
+    partition_indexes: Vec<i32>,
+) -> Result<OffsetFetchResponse, Failure> {
+    let highest = if client.rng.bool() { FETCH_ONE_GROUP } else { FETCH_GROUPS_BY_NAME };
+    let version = client.version::<OffsetFetchRequest>(node, highest).await?;
+    let name = (version < FETCH_ALL_TOPICS || client.rng.u8(..4) > 0).then(|| name.clone());
+    // As Kafka's consumer does. Without it, a new coordinator may return what was committed at its high watermark.
+    let request = OffsetFetchRequest { require_stable: true, ..Default::default() };
+    if version <= FETCH_ONE_GROUP {
+        let topics = name.map(|name| vec![OffsetFetchRequestTopic { name, partition_indexes }]);
+        return client
+            .ask(
+                node,
+                OffsetFetchRequest { group_id: group.into(), topics, ..request },
+                version,
+                COMMIT_TIMEOUT,
+            )
+            .await;
+    }
+    let topics =
+        name.map(|name| vec![OffsetFetchRequestTopics { name, partition_indexes, ..Default::default() }]);
+    let groups = vec![OffsetFetchRequestGroup { group_id: group.into(), topics, ..Default::default() }];
+    let mut response =
+        client.ask(node, OffsetFetchRequest { groups, ..request }, version, COMMIT_TIMEOUT).await?;
+    let group = response.groups.pop().ok_or_else(|| Failure::missing("group"))?;
+    response.error_code = group.error_code;
+    for topic in group.topics {
+        let partitions = topic.partitions.into_iter().map(|one| OffsetFetchResponsePartition {
+            partition_index: one.partition_index,
+            committed_offset: one.committed_offset,
+            committed_leader_epoch: one.committed_leader_epoch,
+            metadata: one.metadata,
+            error_code: one.error_code,
+        });
+        response.topics.push(OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() });
+    }
+    Ok(response)
+}
+
 /// Fetches the offsets of partitions of one topic. Returns whether any has one.
 pub(super) async fn fetch_offsets(
     client: &mut Client,
@@ -134,24 +194,13 @@ pub(super) async fn fetch_offsets(
     partitions: &[Partition],
 ) -> Result<bool, Failure> {
     let Some(first) = partitions.first() else { return Ok(false) };
-    let topic = OffsetFetchRequestTopic {
-        name: first.name.clone(),
-        partition_indexes: partitions.iter().map(|one| one.index).collect(),
-    };
-    let asks_for_all = client.rng.u8(..4) == 0
-        && client.version::<OffsetFetchRequest>(node, FETCH_ONE_GROUP).await? >= FETCH_ALL_TOPICS;
-    // As Kafka's consumer does. Without it, a new coordinator may return what was committed at its high watermark.
-    let request = OffsetFetchRequest {
-        group_id: group.into(),
-        topics: (!asks_for_all).then(|| vec![topic]),
-        require_stable: true,
-        ..Default::default()
-    };
     let pending: Vec<_> = partitions
         .iter()
         .map(|one| (one, client.begin(node, Op::OffsetFetch(operation(group, one)))))
         .collect();
-    let response = client.ask(node, request, FETCH_ONE_GROUP, COMMIT_TIMEOUT).await;
+    let response =
+        offset_fetch(client, node, group, &first.name, partitions.iter().map(|one| one.index).collect())
+            .await;
     let mut all = Ok(false);
     for (partition, pending) in pending {
         let result = response.as_ref().map_err(Failure::clone).and_then(|response| {

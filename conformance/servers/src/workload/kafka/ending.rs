@@ -10,20 +10,27 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteGroupsRequest, FetchRequest, ListOffsetsRequest};
 
-use super::client::{Client, Failure, TIMEOUT};
+use super::client::{Client, Failure, TIMEOUT, at_any_node};
 use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset};
 use super::producers::{Batch, produce};
-use super::readers::{FROM_FOLLOWERS, Position, fetch};
+use super::readers::{FROM_FOLLOWERS, Position, fetch, wait_at_end};
+use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
-use super::{GROUPS, IDLE_GROUP, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members};
+use super::{GROUPS, IDLE_GROUP, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members, retention};
 use crate::workload::recorder::lock;
-use crate::workload::{DELETES_OFFSETS, Nemesis, Stop, Workload};
+use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
 
 /// How many of a partition's last leader epochs each leader is asked about.
 const EPOCHS_MAX: i32 = 30;
 
 /// How many lookups by time each leader gets for each partition.
 const LOOKUPS: usize = 8;
+
+/// How many of each partition's last records are read again in a fetch session.
+const BACKLOG: i64 = 40;
+
+const WAKES_FETCH: Requirement =
+    ("clients/records/4", "that a waiting fetch returns once records are committed");
 
 struct Ending<'a, 'n> {
     kafka: Kafka,
@@ -49,6 +56,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.await_health().await?;
     ending.add_temporary_topics();
     ending.nemesis.recovered();
+    ending.read_in_sessions().await?;
     ending.write_last_records().await?;
     ending.delete_topic_with_offsets().await?;
     ending.read_from_leaders().await?;
@@ -57,9 +65,10 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
         ending.let_lead(node).await?;
     }
     if ending.client.shared.context.is_shared {
-        ending.clean_up().await?;
+        return ending.clean_up().await;
     }
-    Ok(())
+    ending.restart_single_node().await?;
+    retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await
 }
 
 impl Ending<'_, '_> {
@@ -67,8 +76,8 @@ impl Ending<'_, '_> {
         self.nemesis.until("the cluster to recover", async || self.kafka.health().await).await
     }
 
-    /// One member of each group dies without leaving, and the first group's coordinator restarts at that moment. The others must end
-    /// up with all partitions.
+    /// One member of each group dies without leaving, and the first group's coordinator restarts at that moment. Then another
+    /// leaves. Each time, the others must end up with all partitions.
     async fn settle_groups(&mut self) -> Result<(), Stop> {
         let shared = Arc::clone(&self.kafka.shared);
         shared.is_ending.store(true, Relaxed);
@@ -84,16 +93,24 @@ impl Ending<'_, '_> {
             Some((group, _)) => commits::coordinator(&mut self.client, group).await.ok(),
             None => None,
         };
-        for (_, names) in &mut groups {
-            let assignments = lock(&shared.assignments);
-            names.sort_by_key(|name| assignments.get(name).map(|(_, partitions)| partitions.len()));
-            names.pop().inspect(|name| self.kafka.writers[name].abort());
-        }
+        self.take_largest_owners(&mut groups).iter().for_each(|name| self.kafka.writers[name].abort());
         if let Some(node) = coordinator.filter(|_| self.nemesis.can(Capability::Processes)) {
             self.nemesis.kill(&[node])?;
             self.nemesis.start(&[node])?;
         }
+        self.await_owners(&groups).await?;
+        lock(&shared.leaving).extend(self.take_largest_owners(&mut groups));
         self.await_owners(&groups).await
+    }
+
+    /// Takes the member with the most partitions out of each list.
+    fn take_largest_owners(&self, groups: &mut [(String, Vec<String>)]) -> Vec<String> {
+        let assignments = lock(&self.kafka.shared.assignments);
+        let take = |(_, names): &mut (String, Vec<String>)| {
+            names.sort_by_key(|name| assignments.get(name).map(|(_, partitions)| partitions.len()));
+            names.pop()
+        };
+        groups.iter_mut().filter_map(take).collect()
     }
 
     /// Waits until these members of each group are in one generation, and own all partitions.
@@ -131,9 +148,51 @@ impl Ending<'_, '_> {
         }
     }
 
-    /// A lost tail then shows as two records at one offset. Temporary topics are left out, since a deletion may still be on its way.
-    async fn write_last_records(&mut self) -> Result<(), Stop> {
+    /// The start and the end of each lasting partition.
+    async fn ranges(&mut self) -> Result<Vec<(i64, i64)>, Stop> {
+        let mut ranges = Vec::new();
         for partition in self.kafka.partitions.iter() {
+            let look_up =
+                async || range(&mut self.client, partition).await.map_err(|failure| failure.to_string());
+            ranges.push(self.nemesis.until(&format!("the offsets of {partition}"), look_up).await?);
+        }
+        Ok(ranges)
+    }
+
+    /// Nothing is written any more, so a session returns a backlog, and a follower learns the high watermark, only if they do so unprompted.
+    async fn read_in_sessions(&mut self) -> Result<(), Stop> {
+        let ranges: Vec<_> =
+            self.ranges().await?.into_iter().map(|(start, end)| (start.max(end - BACKLOG), end)).collect();
+        for node in self.nemesis.all() {
+            let mut reader =
+                Reader::new(self.kafka.client("final"), node, Arc::clone(&self.kafka.partitions), &ranges);
+            self.nemesis
+                .until("a consumer to read the last records", async || reader.catch_up().await)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// It has no other replica to learn from what it does not restore.
+    async fn restart_single_node(&mut self) -> Result<(), Stop> {
+        let ([node], true) = (&self.nemesis.all()[..], self.nemesis.can(Capability::GracefulStop)) else {
+            return Ok(());
+        };
+        self.nemesis.stop(*node)?;
+        self.nemesis.start(&[*node])?;
+        self.await_health().await?;
+        self.led.clear();
+        self.read_from_leaders().await
+    }
+
+    /// A lost tail then shows as two records at one offset, and a consumer that waits at the first partition must wake up.
+    /// Temporary topics are left out, since a deletion may still be on its way.
+    async fn write_last_records(&mut self) -> Result<(), Stop> {
+        let (end, first) = (self.ranges().await?[0].1, &self.kafka.partitions[0]);
+        let waiting = first.leader(&self.client).map(|(node, _)| {
+            (node, tokio::spawn(wait_at_end(self.kafka.client("waiter"), node, first.clone(), end)))
+        });
+        for partition in self.kafka.partitions.iter().rev() {
             let client = &mut self.client;
             let write = async || {
                 let (node, epoch) = partition.leader(client).ok_or("it has no leader")?;
@@ -142,7 +201,16 @@ impl Ending<'_, '_> {
             };
             self.nemesis.until(&format!("a write to {partition}"), write).await?;
         }
-        Ok(())
+        let Some((node, fetch)) = waiting else { return Ok(()) };
+        let has_returned =
+            async || fetch.is_finished().then_some(()).ok_or_else(|| "it still waits".to_owned());
+        self.nemesis
+            .require(
+                WAKES_FETCH,
+                &format!("n{node} to respond to a fetch from offset {end} of {first}"),
+                has_returned,
+            )
+            .await
     }
 
     /// Kafka's coordinators miss a deletion while they load, so this is tried only without faults.
@@ -165,10 +233,9 @@ impl Ending<'_, '_> {
         let partition = [Partition::new(&topic.name, 0, id, 0, Policy::Nothing)];
         let from = Membership { group: commits::standalone_group(client, 1), ..Membership::default() };
         let commit = async || {
-            let node =
-                commits::coordinator(client, &from.group).await.map_err(|failure| failure.to_string())?;
-            let committed = commits::commit(client, node, &from, &partition).await;
-            committed.map_err(|failure| format!("OffsetCommit at n{node}: {failure}"))
+            commits::commit_at_coordinator(client, &from, &partition)
+                .await
+                .map_err(|failure| failure.to_string())
         };
         self.nemesis.until(&format!("a commit for {}", partition[0]), commit).await?;
         let delete = async |client: &mut Client, node| admin::delete_topic(client, node, &partition[0]).await;
@@ -225,11 +292,12 @@ impl Ending<'_, '_> {
                     .map_err(|failure| format!("FindCoordinator: {failure}"))?;
                 commits::fetch_offsets(client, node, &group, &subscribed)
                     .await
+                    .map(|_| node)
                     .map_err(|failure| format!("OffsetFetch at n{node}: {failure}"))
             };
-            self.nemesis.until(&format!("the offsets of {group}"), read).await?;
+            let coordinator = self.nemesis.until(&format!("the offsets of {group}"), read).await?;
             // A former coordinator must refuse, or give the same offsets. The history has what it gives.
-            for node in self.nemesis.all() {
+            for node in self.nemesis.others(coordinator) {
                 drop(commits::fetch_offsets(&mut self.client, node, &group, &subscribed).await);
             }
         }
@@ -272,7 +340,7 @@ impl Ending<'_, '_> {
             .filter(|view| view.replicas.contains(&node))
             .collect();
         // A majority must be left to record the last stop.
-        let at_most = self.nemesis.all().len().div_ceil(2);
+        let at_most = self.client.shared.context.voters.div_ceil(2);
         let Some(view) = views
             .iter()
             .max_by_key(|view| view.replicas.len().min(at_most + 1))
@@ -316,24 +384,16 @@ impl Ending<'_, '_> {
     }
 }
 
-/// Tries each node until one succeeds. With ZooKeeper, only the controller changes topics.
-async fn at_any_node<T>(
-    client: &mut Client,
-    request: impl AsyncFn(&mut Client, Node) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    let mut result = Err(Failure::Unsent("there is no node".to_owned()));
-    for node in client.shared.context.nodes() {
-        result = request(client, node).await;
-        if result.is_ok() {
-            break;
-        }
-    }
-    result
-}
-
 /// For a partition that no node lists.
 fn is_temporary(partition: &Partition) -> Result<(), String> {
     partition.topic.contains(admin::TEMPORARY).then_some(()).ok_or_else(|| "no node lists it".to_owned())
+}
+
+/// The leader's log start offset and end offset.
+async fn range(client: &mut Client, partition: &Partition) -> Result<(i64, i64), Failure> {
+    let (node, epoch) = partition.known_leader(client)?;
+    let end = list_offset(client, node, partition, LATEST, epoch).await?.unwrap_or(0);
+    Ok((list_offset(client, node, partition, EARLIEST, epoch).await?.unwrap_or(0), end))
 }
 
 /// Reads a node's replica, from the leader's log start offset to the leader's end offset.
@@ -343,12 +403,9 @@ async fn read_all(
     partition: &Partition,
     epoch: Option<i32>,
 ) -> Result<(), Failure> {
-    let (leader, leader_epoch) =
-        partition.leader(client).ok_or_else(|| Failure::Unsent("it has no leader".to_owned()))?;
-    let end = list_offset(client, leader, partition, LATEST, leader_epoch).await?.unwrap_or(0);
-    let mut offset = list_offset(client, leader, partition, EARLIEST, leader_epoch).await?.unwrap_or(0);
+    let (mut offset, end) = range(client, partition).await?;
     // A DeleteRecords that timed out may have reached only this replica.
-    if node != leader {
+    if node != partition.known_leader(client)?.0 {
         offset = offset.max(partition.start());
     }
     while offset < end {

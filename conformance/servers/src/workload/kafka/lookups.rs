@@ -29,6 +29,9 @@ pub(super) const WITH_MAX_TIMESTAMP: i16 = 7;
 /// How often a node is asked about partitions that it may be about to lead. A new leader's high watermark is behind only briefly.
 const WHILE_ELECTING: Duration = Duration::from_millis(12);
 
+/// No log of a workload gets that long.
+const BEYOND_END: i64 = 1 << 40;
+
 /// Looks up one timestamp in several partitions, each in this leader epoch if one is given.
 async fn list_offsets(
     client: &mut Client,
@@ -188,6 +191,10 @@ pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partitio
             let offset =
                 if client.rng.u8(..6) == 0 { end } else { client.rng.i64(start..=start.midpoint(end)) };
             delete(&mut client, node, partition, offset).await?;
+            if client.rng.u8(..4) == 0 {
+                let offset = if client.rng.bool() { BEYOND_END } else { start / 2 };
+                drop(delete(&mut client, node, partition, offset).await);
+            }
             // The followers that are still in sync must have deleted the records too.
             for follower in partition
                 .newest(&client)
@@ -240,10 +247,15 @@ async fn delete(client: &mut Client, node: Node, partition: &Partition, offset: 
             .ok_or_else(|| Failure::missing("partition"))?;
         check(found.error_code).map(|()| found.low_watermark)
     });
+    // Such a request can have no effect, whatever became of it.
+    if offset == BEYOND_END && result.is_err() {
+        pending.discard();
+        return result.map(drop);
+    }
     record(pending, &result, |recorded, low_watermark| {
         *recorded = Op::DeleteRecords(DeleteRecords { low_watermark: Some(*low_watermark), ..op })
     });
-    if !result.as_ref().is_err_and(Failure::is_definite) {
+    if offset != BEYOND_END && !result.as_ref().is_err_and(Failure::is_definite) {
         partition.range.start.fetch_max(offset, Relaxed);
     }
     result.map(drop)

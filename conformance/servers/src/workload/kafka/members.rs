@@ -172,6 +172,11 @@ impl Member {
         result
     }
 
+    /// True once in so many times, while faults are injected.
+    fn misbehaves(&mut self, one_in: u8) -> bool {
+        !self.client.shared.is_ending() && self.client.rng.u8(..one_in) == 0
+    }
+
     fn session_timeout(&self) -> Duration {
         Duration::from_millis(SESSIONS_MS[self.session].unsigned_abs().into())
     }
@@ -182,7 +187,13 @@ impl Member {
 
     /// The leader assigns at random, so that an assignment from another generation shows.
     async fn rebalance(&mut self, node: Node) -> Result<(), Failure> {
-        let joined = self.join(node).await?;
+        let joined = self.join(node).await;
+        // It crashes with a member id that it has not used yet, or before its SyncGroup. The others must not wait for it for ever.
+        if self.misbehaves(24) {
+            self.revoke(true);
+            return joined.map(drop);
+        }
+        let joined = joined?;
         let mut indexes: BTreeMap<&Str, Vec<i32>> =
             joined.members.iter().take(100).map(|member| (&member.member_id, Vec::new())).collect();
         indexes.retain(|_, _| !joined.skip_assignment);
@@ -194,7 +205,7 @@ impl Member {
                 .for_each(|indexes| indexes.push(partition.index));
         }
         // A slow member lets the next rebalance begin before its SyncGroup arrives.
-        if !self.client.shared.is_ending() && self.client.rng.u8(..6) == 0 {
+        if self.misbehaves(6) {
             self.client.pause(500).await;
         }
         let from = Membership { generation: Some(joined.generation_id), ..self.own.clone() };
@@ -312,7 +323,15 @@ impl Member {
 
     async fn work(&mut self, node: Node) -> Result<(), Failure> {
         let own = self.own.clone();
-        let heartbeat = self.heartbeat(node, &own).await;
+        let mut heartbeat = self.heartbeat(node, &own).await;
+        // Its application hangs while its heartbeats go on, so only the rebalance timeout removes it.
+        if self.misbehaves(16) {
+            while heartbeat == Err(Failure::Code(ErrorCode::REBALANCE_IN_PROGRESS)) {
+                self.client.report(node, "Heartbeat, without rejoining,", &heartbeat);
+                self.client.pause(200).await;
+                heartbeat = self.heartbeat(node, &own).await;
+            }
+        }
         // Kafka's consumer commits before it rejoins.
         if heartbeat.as_ref().is_err_and(|failure| !failure.is(ErrorCode::REBALANCE_IN_PROGRESS)) {
             return heartbeat;
@@ -329,6 +348,10 @@ impl Member {
         self.client.report(node, "Heartbeat", &Ok(()));
         lock(&self.client.shared.assignments)
             .insert(self.client.name.clone(), (own.generation.unwrap_or(-1), own.assignment.clone()));
+        if lock(&self.client.shared.leaving).contains(&self.client.name) {
+            self.leave(node).await;
+            return std::future::pending().await;
+        }
         match self.client.rng.u8(..120) {
             _ if self.client.shared.is_ending() => {}
             0 => self.leave(node).await,

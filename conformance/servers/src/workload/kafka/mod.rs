@@ -11,6 +11,8 @@ mod lookups;
 mod members;
 mod producers;
 mod readers;
+mod retention;
+mod sessions;
 mod topics;
 mod view;
 
@@ -19,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use fastrand::Rng;
-use highwater_conformance_history::kafka::Op;
+use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_wire::Uuid;
 use tokio::task::AbortHandle;
@@ -41,6 +43,9 @@ const IDLE_GROUP: usize = GROUPS + 1;
 /// How many groups without members commit offsets.
 const STANDALONE_GROUPS: usize = 3;
 
+const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
+const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
+
 /// What the clients know together.
 #[derive(Debug)]
 struct Shared {
@@ -50,6 +55,8 @@ struct Shared {
     incarnations: Mutex<BTreeMap<String, Vec<Uuid>>>,
     /// The generation and the assignment of each group member that has one.
     assignments: Mutex<BTreeMap<String, (i32, Vec<String>)>>,
+    /// The members that are to leave their groups for good.
+    leaving: Mutex<Vec<String>>,
     /// Set after the faults. From then on group members neither leave nor fall silent.
     is_ending: AtomicBool,
 }
@@ -85,6 +92,26 @@ impl Kafka {
         if is_writer { &mut self.writers } else { &mut self.readers }.insert(name, task);
     }
 
+    /// A coordinator removes an empty group without offsets, whose generations then begin again.
+    async fn commit_first_offsets(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let mut client = self.client("setup");
+        for group in 1..=IDLE_GROUP {
+            let from = Membership { group: members::group_name(&client, group), ..Membership::default() };
+            let commit = async || match commits::commit_at_coordinator(
+                &mut client,
+                &from,
+                &self.partitions[..1],
+            )
+            .await
+            {
+                Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
+                _ => Ok(()),
+            };
+            nemesis.until(&format!("a commit in {}", from.group), commit).await?;
+        }
+        Ok(())
+    }
+
     fn spawn_clients(&mut self) {
         let all = Arc::clone(&self.partitions);
         for (name, partition) in idempotent_producers(&all) {
@@ -95,7 +122,7 @@ impl Kafka {
                 producers::plain(client, node, Arc::clone(&all))
             });
             self.spawn(format!("reader-{node}"), false, |client| {
-                readers::follow(client, node, Arc::clone(&all))
+                sessions::follow(client, node, Arc::clone(&all))
             });
             self.spawn(format!("lookup-{node}"), false, |client| {
                 lookups::watch_ends(client, node, Arc::clone(&all))
@@ -132,7 +159,7 @@ impl Kafka {
 /// Their names, each with its partition.
 fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Partition)> {
     let names = (1..).map(|number| format!("producer-{number}"));
-    names.zip(all.iter().filter(|partition| partition.policy != Policy::Unclean))
+    names.zip(all.iter().filter(|partition| partition.policy != Policy::Unclean && !partition.is_idle()))
 }
 
 impl Workload for Kafka {
@@ -174,7 +201,12 @@ impl Workload for Kafka {
             ("offsets.topic.replication.factor", nodes.min(3).to_string()),
             ("group.min.session.timeout.ms", "500".to_owned()),
             ("log.initial.task.delay.ms", "500".to_owned()),
-            ("log.retention.check.interval.ms", "500".to_owned()),
+            (RETENTION_INTERVAL, "500".to_owned()),
+            // Nothing is old enough to expire.
+            (EXPIRY_INTERVAL, "2000".to_owned()),
+            ("producer.id.expiration.check.interval.ms", "500".to_owned()),
+            ("log.cleaner.dedupe.buffer.size", one_of(&[2048, 1 << 20])),
+            ("max.incremental.fetch.session.cache.slots", one_of(&[1, 1000, 1000, 1000])),
             ("log.cleaner.backoff.ms", "500".to_owned()),
             ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
             ("log.roll.ms", one_of(&[4000, 10_000])),
@@ -195,6 +227,7 @@ impl Workload for Kafka {
             view: Mutex::default(),
             incarnations: Mutex::default(),
             assignments: Mutex::default(),
+            leaving: Mutex::default(),
             is_ending: AtomicBool::new(false),
         };
         let mut kafka = Self {
@@ -209,6 +242,9 @@ impl Workload for Kafka {
         }
         kafka.partitions = topics::create(&mut kafka.client("admin"), nemesis).await?.into();
         nemesis.until("the new topics", async || kafka.health().await).await?;
+        if kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL) {
+            kafka.commit_first_offsets(nemesis).await?;
+        }
         kafka.spawn_clients();
         Ok(kafka)
     }

@@ -40,12 +40,11 @@ pub(super) struct Batch {
 
 impl Batch {
     pub(super) fn draw(client: &mut Client, partition: &Partition, leader_epoch: Option<i32>) -> Self {
-        Self {
-            partition: partition.clone(),
-            records: batches::draw(client, partition.policy),
-            producer: None,
-            leader_epoch,
-        }
+        Self::new(partition, batches::draw(client, partition.policy), leader_epoch)
+    }
+
+    pub(super) fn new(partition: &Partition, records: Vec<Record>, leader_epoch: Option<i32>) -> Self {
+        Self { partition: partition.clone(), records, producer: None, leader_epoch }
     }
 }
 
@@ -66,7 +65,8 @@ async fn send(
     timeout_ms: i32,
 ) -> Result<Sent, Failure> {
     let highest = batches.iter().map(|batch| batch.partition.highest(BY_NAME)).min().unwrap_or(BY_NAME);
-    let version = client.version::<ProduceRequest>(node, highest).await?;
+    let by_name = batches.iter().all(|batch| batch.partition.has_unique_name()) && client.rng.bool();
+    let version = client.version::<ProduceRequest>(node, if by_name { BY_NAME } else { highest }).await?;
     let mut request = ProduceRequest { transactional_id: None, acks, timeout_ms, topic_data: Vec::new() };
     for Batch { partition, records, producer, .. } in batches {
         let records = Some(batches::encode(client, records, producer.as_ref(), version)?.into());
@@ -155,10 +155,13 @@ pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Parti
             (view.leader == Some(node)).then(|| (partition.clone(), view.epoch))
         };
         let mut led: Vec<_> = partitions.iter().filter_map(led).collect();
-        if led.is_empty() {
+        if led.iter().all(|(partition, _)| partition.is_idle()) {
             client.report(node, "Produce", &Ok(()));
         }
-        led.retain(|(partition, _)| partition.policy == Policy::Unclean || client.rng.u8(..3) == 0);
+        led.retain(|(partition, _)| {
+            partition.policy == Policy::Unclean
+                || client.rng.u8(..if partition.is_idle() { 80 } else { 3 }) == 0
+        });
         let batches: Vec<Batch> =
             led.iter().map(|(partition, epoch)| Batch::draw(&mut client, partition, *epoch)).collect();
         let acks = client.rng.choice([ALL, ALL, ALL, ALL, 1, 1, 1, 0]).unwrap_or(ALL);
@@ -219,6 +222,11 @@ impl Session {
         Self { partition: partition.clone(), producer, window: VecDeque::new(), is_known: false, fenced }
     }
 
+    /// Sequences wrap to 0.
+    fn sequence_after(&self, records: i32) -> i32 {
+        self.producer.sequence.wrapping_add(records) & i32::MAX
+    }
+
     fn is_idle(&self) -> bool {
         self.is_known && self.window.iter().all(|(_, is_acknowledged)| *is_acknowledged)
     }
@@ -236,7 +244,7 @@ impl Session {
             self.window.drain(..(self.window.len() + 1).saturating_sub(IN_FLIGHT_MAX));
             let batch =
                 Batch { producer: Some(self.producer.clone()), ..Batch::draw(client, &self.partition, None) };
-            self.producer.sequence += batch.records.len() as i32;
+            self.producer.sequence = self.sequence_after(batch.records.len() as i32);
             self.window.push_back((batch, false));
         }
     }
@@ -285,7 +293,7 @@ impl Session {
     /// Sends a batch that the leader must refuse: one after a gap, or one from the previous epoch. Returns whether it surely had no effect.
     async fn probe(&mut self, client: &mut Client, (node, leader_epoch): (Node, Option<i32>)) -> bool {
         let after_gap =
-            Producer { sequence: self.producer.sequence + client.rng.i32(1..4), ..self.producer.clone() };
+            Producer { sequence: self.sequence_after(client.rng.i32(1..4)), ..self.producer.clone() };
         let batch = Batch {
             producer: self.fenced.take().or(Some(after_gap)),
             ..Batch::draw(client, &self.partition, leader_epoch)
@@ -342,6 +350,12 @@ pub(super) async fn idempotent(mut client: Client, partition: Partition) {
         let mut current = match session.take() {
             Some(current) => current,
             None => match new_producer(&mut client).await {
+                // A leader accepts any first sequence (KIP-360), so this one soon wraps. After a refusal the next producer takes over.
+                Ok(producer) if last_leader.is_some() && client.rng.u8(..4) == 0 => Session::new(
+                    &partition,
+                    Producer { sequence: i32::MAX - client.rng.i32(0..20), ..producer },
+                    None,
+                ),
                 Ok(producer) => Session::new(&partition, producer, None),
                 Err(failure) if failure.is_unsupported() => {
                     return client.leave_out("idempotent producers", &failure);

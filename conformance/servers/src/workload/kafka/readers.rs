@@ -1,28 +1,28 @@
-//! Consumers without a group: one that follows each node's replicas, and one that seeks.
+//! Single fetches, and a consumer that seeks.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use highwater_conformance_history::kafka::{Fetch, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic, ForgottenTopic};
+use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic};
 use highwater_wire::messages::fetch::response::PartitionData;
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 
 use super::client::{Client, Failure, TIMEOUT, check, record};
-use super::topics::{Partition, Policy};
+use super::topics::Partition;
 use super::{batches, lookups};
 use crate::wire::FETCH_BY_NAME;
-use crate::workload::recorder::{Pending, lock};
+use crate::workload::recorder::Pending;
 
 /// The first version of Fetch with which a consumer may read from a follower (KIP-392), and the first with leader epochs.
 pub(super) const FROM_FOLLOWERS: i16 = 11;
 const WITH_EPOCHS: i16 = 9;
 
 /// The values of `max.partition.fetch.bytes` and `fetch.max.bytes`. A broker returns the first batch even if it is larger.
-const SIZES: [i32; 5] = [1, 600, 4096, 65_536, 1 << 20];
+pub(super) const SIZES: [i32; 5] = [1, 600, 4096, 65_536, 1 << 20];
 
 /// About what a record takes in a history.
 const RECORD_BYTES: usize = 200;
@@ -43,7 +43,7 @@ pub(super) struct Progress {
     pub(super) high_watermark: i64,
 }
 
-fn topic(partition: &Partition, position: Position) -> FetchTopic {
+pub(super) fn topic(partition: &Partition, position: Position) -> FetchTopic {
     let one = FetchPartition {
         partition: partition.index,
         current_leader_epoch: position.epoch.unwrap_or(-1),
@@ -54,7 +54,7 @@ fn topic(partition: &Partition, position: Position) -> FetchTopic {
     FetchTopic { topic: partition.name.clone(), topic_id: partition.id, partitions: vec![one] }
 }
 
-fn request(client: &mut Client, topics: Vec<FetchTopic>) -> FetchRequest {
+pub(super) fn request(client: &mut Client, topics: Vec<FetchTopic>) -> FetchRequest {
     // With a rack, a leader could redirect the consumer. Some brokers return nothing unless they may wait.
     FetchRequest {
         max_wait_ms: 100,
@@ -65,7 +65,7 @@ fn request(client: &mut Client, topics: Vec<FetchTopic>) -> FetchRequest {
     }
 }
 
-fn begin(
+pub(super) fn begin(
     client: &Client,
     node: Node,
     partition: &Partition,
@@ -85,7 +85,7 @@ fn begin(
     )
 }
 
-fn data_of<'a>(response: &'a FetchResponse, partition: &Partition) -> Option<&'a PartitionData> {
+pub(super) fn data_of<'a>(response: &'a FetchResponse, partition: &Partition) -> Option<&'a PartitionData> {
     let mut all =
         response.responses.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
     all.find(|(topic, one)| partition.is(&topic.topic, topic.topic_id, one.partition_index))
@@ -93,7 +93,7 @@ fn data_of<'a>(response: &'a FetchResponse, partition: &Partition) -> Option<&'a
 }
 
 /// Records a partition's part of a response, unless it shows nothing.
-fn received(
+pub(super) fn received(
     client: &Client,
     pending: Pending<Op>,
     partition: &Partition,
@@ -146,10 +146,18 @@ pub(super) async fn fetch(
     partition: &Partition,
     position: Position,
 ) -> Result<Progress, Failure> {
-    // Only an id tells a topic from an earlier one with its name.
-    let by_name = partition.topic == *partition.name
-        && !partition.name.contains(super::admin::TEMPORARY)
-        && client.rng.bool();
+    let (pending, data) = fetch_data(client, node, partition, position).await?;
+    received(client, pending, partition, position.offset, &data)
+}
+
+/// Like [`fetch`], and leaves the operation to the caller.
+pub(super) async fn fetch_data(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    position: Position,
+) -> Result<(Pending<Op>, PartitionData), Failure> {
+    let by_name = partition.has_unique_name() && client.rng.bool();
     let version = client
         .version::<FetchRequest>(node, if by_name { FETCH_BY_NAME } else { partition.highest(FETCH_BY_NAME) })
         .await?;
@@ -163,12 +171,20 @@ pub(super) async fn fetch(
         data_of(response, partition).ok_or_else(|| Failure::missing("partition"))
     });
     match data {
-        Ok(data) => received(client, pending, partition, position.offset, data),
+        Ok(data) => Ok((pending, data.clone())),
         Err(failure) => {
             pending.discard();
             Err(failure)
         }
     }
+}
+
+/// Fetches from the end of a partition, with a `max_wait_ms` that outlasts the round. Returns once the node responds in any way.
+pub(super) async fn wait_at_end(mut client: Client, node: Node, partition: Partition, offset: i64) {
+    const WAIT: Duration = Duration::from_secs(900);
+    let topics = vec![topic(&partition, Position { offset, epoch: None, bytes: 1 << 20 })];
+    let request = FetchRequest { max_wait_ms: WAIT.as_millis() as i32, ..request(&mut client, topics) };
+    drop(client.ask(node, request, FETCH_BY_NAME, WAIT).await);
 }
 
 /// Reads from random offsets of random replicas, and looks offsets up by time.
@@ -202,158 +218,4 @@ pub(super) async fn seek(mut client: Client, partitions: Arc<[Partition]>) {
         };
         client.report(node, &format!("reading {partition}"), &result);
     }
-}
-
-/// A fetch session (KIP-227), and the position of each partition, by its place among the workload's.
-#[derive(Debug, Default)]
-struct Session {
-    id: i32,
-    epoch: i32,
-    /// What the broker has cached.
-    cached: BTreeMap<usize, Position>,
-}
-
-/// Follows every partition that a node can serve. It succeeds when it has caught up with all of them.
-pub(super) async fn follow(mut client: Client, node: Node, partitions: Arc<[Partition]>) {
-    let (mut offsets, mut session) = (vec![0; partitions.len()], Session::default());
-    let bytes = client.rng.choice(&SIZES[2..]).copied().unwrap_or(1);
-    // The end of each partition when the reader last succeeded.
-    let mut goals = vec![0; partitions.len()];
-    loop {
-        client.pause(80).await;
-        // A seek, as after a rebalance.
-        if client.rng.u8(..20) == 0 {
-            let place = client.rng.usize(..partitions.len());
-            offsets[place] =
-                (offsets[place] - client.rng.i64(1..30)).max(partitions[place].start().min(offsets[place]));
-        }
-        let result = fetch_all(&mut client, node, &partitions, &mut offsets, &mut session, bytes).await;
-        // A broker need not serve consumers as a follower.
-        let is_declined = |place: usize| {
-            let error = result.as_ref().ok().and_then(|errors| errors.get(&place));
-            error.is_some_and(|error| error.is(ErrorCode::NOT_LEADER_OR_FOLLOWER))
-                && lock(&client.shared.view)
-                    .at(node, &partitions[place])
-                    .is_some_and(|view| view.leader != Some(node))
-        };
-        let behind = session.cached.keys().copied().find(|&place| {
-            partitions[place].policy != Policy::Unclean
-                && offsets[place] < goals[place]
-                && !is_declined(place)
-        });
-        match (result, behind) {
-            (Err(failure), _) => {
-                client.report_failure(node, "Fetch", &failure);
-                session = Session::default();
-            }
-            (Ok(error), Some(place)) => {
-                let what = format!(
-                    "Fetch of {} from offset {}, below the acknowledged {},",
-                    partitions[place], offsets[place], goals[place]
-                );
-                client.report_failure(
-                    node,
-                    &what,
-                    error.get(&place).unwrap_or(&Failure::NoResponse("no records".to_owned())),
-                );
-            }
-            (Ok(_), None) => {
-                client.report(node, "Fetch", &Ok(()));
-                goals = partitions.iter().map(Partition::end).collect();
-            }
-        }
-    }
-}
-
-/// Returns the errors of single partitions.
-async fn fetch_all(
-    client: &mut Client,
-    node: Node,
-    partitions: &[Partition],
-    offsets: &mut [i64],
-    session: &mut Session,
-    bytes: i32,
-) -> Result<BTreeMap<usize, Failure>, Failure> {
-    let version = client
-        .version::<FetchRequest>(
-            node,
-            partitions.iter().map(|one| one.highest(FETCH_BY_NAME)).min().unwrap_or(0),
-        )
-        .await?;
-    let position = |(place, partition): (usize, &Partition)| {
-        let view = lock(&client.shared.view).at(node, partition).cloned()?;
-        let is_served =
-            view.leader == Some(node) || version >= FROM_FOLLOWERS && view.replicas.contains(&node);
-        is_served.then_some((place, Position { offset: offsets[place], epoch: view.epoch, bytes }))
-    };
-    let wanted: BTreeMap<usize, Position> = partitions.iter().enumerate().filter_map(position).collect();
-    if session.id == 0 || client.rng.u8(..100) == 0 {
-        // Epoch 0 ends the session, if any, and begins a new one.
-        *session = Session { id: session.id, ..Session::default() };
-    }
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for (place, position) in
-        wanted.iter().filter(|(place, position)| session.cached.get(place) != Some(position))
-    {
-        let next = topic(&partitions[*place], *position);
-        match topics.last_mut().filter(|last| last.topic == next.topic) {
-            Some(last) => last.partitions.extend(next.partitions),
-            None => topics.push(next),
-        }
-    }
-    let forgotten =
-        session.cached.keys().filter(|place| !wanted.contains_key(place)).map(|place| &partitions[*place]);
-    let forgotten_topics_data = forgotten
-        .map(|one| ForgottenTopic { topic: one.name.clone(), topic_id: one.id, partitions: vec![one.index] })
-        .collect();
-    let max_bytes = client.rng.choice(&SIZES[2..]).copied().unwrap_or(1);
-    let request = FetchRequest {
-        session_id: session.id,
-        session_epoch: session.epoch,
-        forgotten_topics_data,
-        max_bytes,
-        ..request(client, topics)
-    };
-    let pending: Vec<_> = wanted
-        .iter()
-        .map(|(place, position)| (*place, begin(client, node, &partitions[*place], *position, version)))
-        .collect();
-    let response = client
-        .ask(node, request, version, TIMEOUT)
-        .await
-        .and_then(|response| check(response.error_code).map(|()| response));
-
-    let (mut errors, mut ahead) = (BTreeMap::new(), Vec::new());
-    for (place, pending) in pending {
-        let partition = &partitions[place];
-        let Some(data) = response.as_ref().ok().and_then(|response| data_of(response, partition)) else {
-            pending.discard();
-            continue;
-        };
-        match received(client, pending, partition, offsets[place], data) {
-            Ok(progress) => {
-                let is_ahead = progress.next > offsets[place].max(progress.high_watermark);
-                ahead.extend(is_ahead.then(|| {
-                    (partition, Position { offset: progress.high_watermark - 1, bytes: 1, ..wanted[&place] })
-                }));
-                offsets[place] = progress.next;
-            }
-            Err(failure) => {
-                if failure.is(ErrorCode::OFFSET_OUT_OF_RANGE) {
-                    offsets[place] = if partition.policy == Policy::Unclean {
-                        (offsets[place] - 50).max(0)
-                    } else {
-                        offsets[place].max(partition.start())
-                    };
-                }
-                errors.insert(place, failure);
-            }
-        }
-    }
-    // Records above the response's high watermark prove nothing, unless they are still above it in the next response.
-    for (partition, position) in ahead {
-        drop(fetch(client, node, partition, position).await);
-    }
-    *session = Session { id: response?.session_id, epoch: session.epoch + 1, cached: wanted };
-    Ok(errors)
 }

@@ -9,10 +9,11 @@ use highwater_conformance_history::kafka::{Op, Topic};
 use highwater_conformance_history::operation::Node;
 use highwater_wire::messages::create_topics::request::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
-use highwater_wire::messages::{CreateTopicsRequest, MetadataRequest};
+use highwater_wire::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest, MetadataRequest};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::client::{Client, Failure, TIMEOUT, check, record};
+use super::admin::{TEMPORARY, alter_configs, describe};
+use super::client::{Client, Failure, TIMEOUT, at_any_node, check, record};
 use super::view::PartitionView;
 use crate::workload::recorder::lock;
 use crate::workload::{Nemesis, Stop};
@@ -23,6 +24,11 @@ pub(super) const ADMIN_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The topic whose log never rolls, so that it has no snapshot of its producers.
 const ONE_SEGMENT: &str = "one-segment";
+
+/// The topic that gets a batch only every few seconds. Most of its leader epochs are empty, and no later write makes up for a missed step.
+const IDLE: &str = "idle";
+
+const MIN_ISR: &str = "min.insync.replicas";
 
 /// Settings under which a leader changes the batches that it appends.
 const REWRITING: [(&str, &str); 4] = [
@@ -95,6 +101,19 @@ impl Partition {
         lock(&client.shared.view).newest(&self.topic, self.index).cloned()
     }
 
+    /// Otherwise only an id tells its topic from an earlier one.
+    pub(super) fn has_unique_name(&self) -> bool {
+        !self.name.contains(TEMPORARY)
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.topic.ends_with(IDLE)
+    }
+
+    pub(super) fn known_leader(&self, client: &Client) -> Result<(Node, Option<i32>), Failure> {
+        self.leader(client).ok_or_else(|| Failure::Unsent("it has no leader".to_owned()))
+    }
+
     /// Its leader and leader epoch in the newest Metadata.
     pub(super) fn leader(&self, client: &Client) -> Option<(Node, Option<i32>)> {
         self.newest(client).and_then(|view| Some((view.leader?, view.epoch)))
@@ -157,10 +176,14 @@ async fn create_somehow(
     topic: &mut NewTopic,
     needed: Option<&str>,
 ) -> Result<bool, Failure> {
+    let mut small_segments = None;
     loop {
         let node = client.any_node();
         let failure = match create_topic(client, node, topic).await {
-            Ok(_) | Err(Failure::Code(ErrorCode::TOPIC_ALREADY_EXISTS)) => return Ok(true),
+            Ok(_) | Err(Failure::Code(ErrorCode::TOPIC_ALREADY_EXISTS)) => {
+                small_segments.inspect(|(_, failure)| client.leave_out("small segments", failure));
+                return Ok(true);
+            }
             Err(failure) => failure,
         };
         if failure.is_unsupported() && needed.is_none() {
@@ -175,21 +198,52 @@ async fn create_somehow(
         } else if failure.is(ErrorCode::INVALID_REPLICATION_FACTOR) && topic.replicas > 1 {
             client.leave_out("replicas", &failure);
             topic.replicas = 1;
-            topic.config.remove("min.insync.replicas");
+            topic.config.remove(MIN_ISR);
         } else if !failure.is(ErrorCode::INVALID_CONFIG) && !failure.is_unsupported() {
             return Err(failure);
         } else if let Some(bytes) = topic.config.remove("internal.segment.bytes") {
             // Before 4.1, Kafka accepts small segments under the usual name.
             topic.config.insert("segment.bytes".to_owned(), bytes);
-        } else if topic.config.remove("segment.bytes").is_none() {
+        } else if let Some(bytes) = topic.config.remove("segment.bytes") {
+            small_segments = Some((bytes, failure));
+        } else {
             let Some(key) = topic.config.keys().find(|key| Some(key.as_str()) != needed).cloned() else {
                 client.leave_out(&format!("a topic with {}", needed.unwrap_or("any setting")), &failure);
                 return Ok(false);
             };
             client.leave_out(&format!("the topic setting {key}"), &failure);
             topic.config.remove(&key);
+            // That setting may have been the only cause.
+            topic
+                .config
+                .extend(small_segments.take().map(|(bytes, _)| ("internal.segment.bytes".to_owned(), bytes)));
         }
     }
+}
+
+/// The history holds the nodes to the new value only if each has described it.
+async fn raise_min_isr(
+    client: &mut Client,
+    nemesis: &mut Nemesis<'_, Op>,
+    partition: &Partition,
+    value: String,
+) -> Result<(), Stop> {
+    let config = [(MIN_ISR, value.clone())];
+    if let Err(failure) =
+        at_any_node(client, async |client, node| alter_configs(client, node, partition, &config).await).await
+    {
+        client.leave_out("raising min.insync.replicas", &failure);
+        return Ok(());
+    }
+    for node in nemesis.all() {
+        let has_it =
+            async || describe(client, node, partition, MIN_ISR).await.is_ok_and(|found| *found == *value);
+        if !nemesis.wait_for(ADMIN_TIMEOUT, has_it).await? {
+            client.leave_out("raising min.insync.replicas", &Failure::missing("new value"));
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Creates the round's topics, and returns their partitions.
@@ -206,6 +260,7 @@ pub(super) async fn create(
         ("compacted", 2, most, quorum, Policy::Compacted, Some(("cleanup.policy", "compact"))),
         ("deleted", 2, most, quorum, Policy::Deleted, None),
         (ONE_SEGMENT, 1, most, quorum, Policy::Nothing, None),
+        (IDLE, 2, most, quorum, Policy::Nothing, None),
     ];
     if size > 1 {
         wanted.push(("min-isr-1", 2, most, 1, Policy::Nothing, None));
@@ -218,7 +273,8 @@ pub(super) async fn create(
     if size > 1 && !context.has_wipes {
         wanted.push(("single", 1, 1, 1, Policy::Nothing, None));
     }
-    let mut all = Vec::new();
+    let (mut all, node) = (Vec::new(), client.any_node());
+    let can_alter = client.version::<IncrementalAlterConfigsRequest>(node, i16::MAX).await.is_ok();
     for (name, partitions, replicas, min_isr, policy, needed) in wanted {
         // The largest batch is just under 4 KiB. Compacted segments must be small, or the cleaner joins them all.
         let sizes: &[u32] = if policy == Policy::Compacted { &[4096] } else { &[4096, 16_384, 65_536] };
@@ -226,7 +282,9 @@ pub(super) async fn create(
             ONE_SEGMENT => ("segment.ms", "86400000".to_owned()),
             _ => ("internal.segment.bytes", client.rng.choice(sizes).map(u32::to_string).unwrap_or_default()),
         };
-        let config = [("min.insync.replicas", min_isr.to_string()), segments];
+        // The replicas are open by then, and must apply the change.
+        let is_raised_later = can_alter && min_isr > 1 && client.rng.bool();
+        let config = [(MIN_ISR, if is_raised_later { 1 } else { min_isr }.to_string()), segments];
         let rewriting = client.rng.choice(REWRITING).filter(|_| name != "plain" && client.rng.u8(..3) == 0);
         let more = needed.into_iter().chain(rewriting).map(|(key, value)| (key, value.to_owned()));
         let config = config.into_iter().chain(more);
@@ -257,6 +315,10 @@ pub(super) async fn create(
         all.extend(
             view.partitions.keys().map(|index| Partition::new(&topic.name, 0, view.id, *index, policy)),
         );
+        if let Some(partition) = all.last().filter(|_| is_raised_later && topic.config.contains_key(MIN_ISR))
+        {
+            raise_min_isr(client, nemesis, partition, min_isr.to_string()).await?;
+        }
     }
     match all.is_empty() {
         true => Err(Stop::Inconclusive("the brokers refuse to create any topic".to_owned())),
