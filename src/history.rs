@@ -58,6 +58,11 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
     } else {
         findings.unverified.iter().for_each(|why| _ = writeln!(text, "{why}"));
     }
+    findings
+        .warnings
+        .iter()
+        .take(OTHERS_MAX)
+        .for_each(|warning| _ = writeln!(text, "{}", warning.as_warning()));
     let _ = writeln!(text, "{} operations: {verdict}", history.len());
 
     let sinks = [&cut, &picture, &page];
@@ -79,6 +84,7 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
     }
     let report = serde_json::json!({
         "verdict": verdict, "operations": history.len(), "anomalies": findings.anomalies, "unverified": findings.unverified,
+        "warnings": findings.warnings,
     });
     let takes_stdout = sinks.into_iter().flatten().any(output::Sink::is_stdout);
     output::report(json.as_ref(), &report, if takes_stdout { "" } else { &text })?;

@@ -31,6 +31,16 @@ pub struct Findings {
     pub anomalies: Vec<Anomaly>,
     /// What the history is too short to decide. With any of these it does not pass.
     pub unverified: Vec<String>,
+    /// Anomalies that Kafka 4.3.1 has too. They do not change the verdict.
+    pub warnings: Vec<Anomaly>,
+}
+
+impl Anomaly {
+    /// Its line in a report, if it is among the [`Findings::warnings`].
+    #[doc(hidden)]
+    pub fn as_warning(&self) -> String {
+        format!("warning: {} (breaks {}, as Kafka 4.3.1 does)", self.found, self.clause)
+    }
 }
 
 /// An entry of a table of checks.

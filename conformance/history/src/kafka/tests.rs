@@ -118,8 +118,8 @@ fn anomalies() -> Vec<(&'static str, String)> {
              2 n2 kill; 2 n3 kill; 3 n1 ok produce [a] offset=0"),
         ("deleted_records_stay_deleted", "1 n1 ok delete-records offset=3; 2 n1 stop; 3 n1 start; 4 n1 ok list-offsets timestamp=-2 offset=0"),
         ("deleted_records_stay_deleted", "1 n1 ok delete-records offset=3; 2 n1 ok delete-records offset=1; 3 n1 ok list-offsets timestamp=-2 offset=1"),
-        ("settings_stay",
-            "1 n1 ok create-topic config={'k':'5'}; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=t#2; 4 n1 ok list-topics topics={'t#2':1}
+        ("settings_go_with_their_topic",
+            "0 n1 ok create-topic config={'k':'5'}; 1 n1 ok describe-configs config={'k':'5'}; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=t#2; 4 n1 ok list-topics topics={'t#2':1}
              5 n1 ok describe-configs topic=t#2 config={'k':'5'}"),
         ("only_deleted_records_are_gone", "1 n1 ok produce [a b] offset=0; 2 n1 ok delete-records offset=1; 3 n1 ok list-offsets timestamp=-2 offset=2"),
         ("end_offset_never_decreases", "1 n1 ok produce [a] offset=0; 2 n1 ok list-offsets timestamp=-1 offset=0"),
@@ -260,12 +260,25 @@ fn what_kafka_permits_is_no_anomaly() {
         ("a member has left", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 unknown leave-group member=a; 5 n1 EVICTED"),
         ("a fault between heartbeats", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 kill; 5 n1 EVICTED"),
         ("a follower rejoins unchanged", "1 n1 ok sync-group member=a generation=2 subscription=['t']; 2 n1 ok join-group member=a generation=2 subscription=['t']"),
-        ("a restarted follower truncated a segment", "LEADS; 1 n2 kill; 2 n2 start; 3 n2 ok produce [a+9] offset=0; 4 n2 ok list-offsets timestamp=6"),
         ("a sequence wraps", "1 n1 ok produce [a] producer={'id':7,'epoch':0,'sequence':2147483647} offset=0; 2 n1 ok produce [c] SECOND offset=2"),
         ("a leader has not heard of a setting", "LEADS; 0 n1 ok create-topic; 0 n2 ok alter-configs config={'min.insync.replicas':'2'}; 2 n2 kill; 2 n3 kill; 3 n1 ok produce [a] offset=0"),
         ("a node lags", "1 n1 ok create-topic; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'t':1}"),
     ] {
         assert_eq!(history(&expanded(text)).check().anomalies, [], "{why}");
+    }
+}
+
+#[test]
+fn defects_of_kafka_are_warnings() {
+    for (clause, text) in [
+        ("clients/offsets/2", "LEADS; 1 n2 kill; 2 n2 start; 3 n2 ok produce [a+9] offset=0; 4 n2 ok list-offsets timestamp=6"),
+        ("clients/metadata/3",
+            "0 n1 ok create-topic config={'k':'5'}; 1 n1 ok describe-configs config={'k':'5'}; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=t#2
+             4 n1 stop; 5 n1 start; 6 n1 ok list-topics topics={'t#2':1}; 7 n1 ok describe-configs topic=t#2 config={'k':'5'}"),
+    ] {
+        let findings = history(&expanded(text)).check();
+        assert_eq!(findings.anomalies, []);
+        assert_eq!(findings.warnings.iter().map(|one| one.clause).collect::<Vec<_>>(), [clause]);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Plays the rounds of a workload, several at once, checks their histories and keeps the evidence.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Protocol;
-use highwater_conformance_history::{Anomaly, History};
+use highwater_conformance_history::{Anomaly, Findings, History};
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadReport, WorkloadRequest};
 
@@ -35,6 +35,8 @@ struct Totals {
     operations: usize,
     faults: usize,
     left_out: BTreeSet<String>,
+    /// One for each clause.
+    warnings: BTreeMap<&'static str, String>,
     /// Why a cluster did not start.
     fault: Option<Fault>,
 }
@@ -69,8 +71,13 @@ pub(super) fn run<W: Workload>(
             request.observer.progress(&format!("cluster {} of {count}", number + 1));
             let seed = request.seed.wrapping_add(number);
             let played = round::play::<W>(clusters, Round { seed, ..round }, &goes_on);
-            let judged = played
-                .map(|played| (Judge { request, name, protocol: W::Op::NAME, seed }.judge(&played), played));
+            let judged = played.map(|played| {
+                let findings = played.history.check();
+                lock(&totals)
+                    .warnings
+                    .extend(findings.warnings.iter().map(|one| (one.clause, one.as_warning())));
+                (Judge { request, name, protocol: W::Op::NAME, seed }.judge(&played, &findings), played)
+            });
             let mut totals = lock(&totals);
             match judged {
                 Ok((report, played)) => totals.add(seed, report, played),
@@ -124,6 +131,7 @@ impl Totals {
         };
         self.report.title =
             format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
+        self.report.notes.extend(self.warnings.into_values());
         self.report.notes.extend(self.left_out.iter().map(|what| format!("left out: {what}")));
         Ok(self.report)
     }
@@ -138,8 +146,8 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    fn judge(&self, played: &Played) -> WorkloadReport {
-        let (observer, findings) = (self.request.observer, played.history.check());
+    fn judge(&self, played: &Played, findings: &Findings) -> WorkloadReport {
+        let observer = self.request.observer;
         let mut report = WorkloadReport::default();
         let anomaly =
             findings.anomalies.iter().find(|anomaly| !observer.is_known(anomaly.clause, &anomaly.found));

@@ -82,7 +82,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::RepeatedFailover, 3, &[], 2),
     (Sequence::LaggingFollower, 2, &[], 2),
     (Sequence::SilentFollower, 2, &[], 1),
-    (Sequence::UnheardFollower, 3, &[Links], 1),
+    (Sequence::UnheardFollower, 3, &[Links], 2),
     (Sequence::LastReplica, 2, &[Processes], 1),
     (Sequence::Outage, 1, &[Processes], 1),
     (Sequence::Partition, 2, &[Links], 2),
@@ -220,6 +220,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
     /// Fails if a leader keeps waiting for the follower. It may be a new one, which has never heard from it.
     async fn silence_follower(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
         self.await_health().await?;
+        // Its roles move away, so that they can move back.
+        if self.nemesis.can(GracefulStop) && self.rng.bool() {
+            self.nemesis.stop(leader)?;
+            self.nemesis.start(&[leader])?;
+            self.await_health().await?;
+        }
         self.set_rule(W::UNHEARD_FOLLOWER, leader, follower)?;
         self.workload.move_leaders().await;
         self.require_service_without(follower, DROPS_FOLLOWER).await?;

@@ -102,43 +102,77 @@ fn predecessor<'a>(index: &'a Index<'a>, topic: &str) -> Option<&'a TopicOperati
     }
 }
 
+/// Kafka 4.3.1 keeps a setting if it applies it in one step with the topic's deletion, as when it catches up. A node that has described
+/// a setting of the earlier topic, with no fault since, cannot have done so.
+pub(super) fn settings_go_with_their_topic(index: &Index<'_>) -> Checked {
+    inherited_settings(index, true)
+}
+
+pub(super) fn settings_go_with_their_topic_on_all_nodes(index: &Index<'_>) -> Checked {
+    inherited_settings(index, false)
+}
+
+fn inherited_settings(index: &Index<'_>, excuses_kafka: bool) -> Checked {
+    for (name, topic) in &index.topics {
+        let Some(earlier) = predecessor(index, name) else { continue };
+        for description in ok(&topic.descriptions) {
+            let listing = last_listing(index, description).filter(|one| one.op.topics.contains_key(*name));
+            for (key, value) in description.op.config.iter().filter(|_| listing.is_some()) {
+                let source = earlier
+                    .creations
+                    .iter()
+                    .chain(&earlier.changes)
+                    .find(|one| one.op.config.get(key) == Some(value));
+                let applied = ok(&earlier.descriptions).find(|one| {
+                    one.node == description.node
+                        && one
+                            .op
+                            .config
+                            .get(key)
+                            .is_some_and(|seen| earlier.values(key).any(|set| set == seen))
+                        && !index.faults.change(one.start, description.ended())
+                });
+                ensure!(
+                    source.is_none()
+                        || topic.values(key).any(|own| own == value)
+                        || excuses_kafka && applied.is_none(),
+                    [
+                        earlier.creations.clone(),
+                        earlier.changes.clone(),
+                        applied,
+                        earlier.deletions.clone(),
+                        topic.creations.clone(),
+                        listing,
+                        description
+                    ],
+                    "that a topic's settings are deleted with it",
+                    "{} gives {key}={value} for {name}, which only an earlier topic with that name had",
+                    description.place()
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What the node last listed before a description, unless it has restarted since.
+fn last_listing<'a>(index: &Index<'a>, description: Seen<'_, Topic>) -> Option<Seen<'a, ListTopics>> {
+    let earlier = &index.listings[..index.listings.partition_point(|one| one.start < description.start)];
+    let last = earlier
+        .iter()
+        .rfind(|one| one.is_ok() && one.node == description.node && one.ended() < description.start);
+    last.filter(|one| !index.faults.may_restart(one.node, one.start, description.ended())).copied()
+}
+
 pub(super) fn settings_stay(index: &Index<'_>) -> Checked {
     for (name, topic) in &index.topics {
         for description in ok(&topic.descriptions) {
-            let earlier = index.listings
-                [..index.listings.partition_point(|one| one.start < description.start)]
-                .iter()
-                .rev();
-            let mut earlier = earlier
-                .filter(|one| one.is_ok() && one.node == description.node && one.ended() < description.start);
-            let Some(&listing) = earlier
-                .next()
-                .filter(|one| !index.faults.may_restart(one.node, one.start, description.ended()))
-            else {
-                continue;
-            };
+            let Some(listing) = last_listing(index, description) else { continue };
             let Some(newest) = newest_creation(index, listing) else { continue };
             for (key, value) in &description.op.config {
                 let changes = || {
                     topic.creations.iter().chain(&topic.changes).filter(|one| one.op.config.contains_key(key))
                 };
-                if listing.op.topics.contains_key(*name) && changes().all(|one| one.op.config[key] != *value)
-                {
-                    let inherited = predecessor(index, name).and_then(|earlier| {
-                        earlier
-                            .creations
-                            .iter()
-                            .chain(&earlier.changes)
-                            .find(|one| one.op.config.get(key) == Some(value))
-                    });
-                    ensure!(
-                        inherited.is_none(),
-                        [inherited.copied(), topic.creations.clone(), newest, listing, description],
-                        "that a topic's settings are deleted with it",
-                        "{} gives {key}={value} for {name}, which only an earlier topic with that name had",
-                        description.place()
-                    );
-                }
                 let applied = changes()
                     .filter(|one| one.is_ok() && one.ended() < newest.start)
                     .max_by_key(|one| one.start);

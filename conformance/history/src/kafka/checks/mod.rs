@@ -62,6 +62,7 @@ const OF_CLUSTERS: Table<fn(&Index<'_>) -> Checked> = table![
     "isr/produce/5" => producers::producer_ids_are_unique,
     "clients/metadata/3" => metadata::topic_changes_stay,
     "clients/metadata/3" => metadata::settings_stay,
+    "clients/metadata/3" => metadata::settings_go_with_their_topic,
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = Check> {
@@ -81,11 +82,14 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
             found.push(((rank, last), Anomaly { clause: check.clause, context: context(), ..*anomaly }));
         }
     };
+    let mut as_in_kafka =
+        vec![("clients/metadata/3", metadata::settings_go_with_their_topic_on_all_nodes(&index))];
     for (name, of_partition) in &index.partitions {
         let log = Log::new(&index, *name, of_partition);
         OF_PARTITIONS
             .iter()
             .for_each(|(check, function)| add(check, function(&log), &|| context(&index, &log)));
+        as_in_kafka.push(("clients/offsets/2", offsets::lookups_find_the_first_record_on_all_nodes(&log)));
         let unread = log.unread();
         if unread > 0 {
             unverified.push(format!("{unread} acknowledged records of {log} were never read; read each partition to its end after the last write"));
@@ -99,7 +103,13 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
         unverified.push("no operation succeeded".to_owned());
     }
     found.sort_by_key(|(order, _)| *order);
-    Findings { anomalies: found.into_iter().map(|(_, anomaly)| anomaly).collect(), unverified }
+    let anomalies: Vec<Anomaly> = found.into_iter().map(|(_, anomaly)| anomaly).collect();
+    as_in_kafka.retain(|(clause, _)| anomalies.iter().all(|anomaly| anomaly.clause != *clause));
+    let warnings = as_in_kafka
+        .into_iter()
+        .filter_map(|(clause, checked)| Some(Anomaly { clause, ..*checked.err()? }))
+        .collect();
+    Findings { anomalies, unverified, warnings }
 }
 
 /// The topic's settings, the partition's leaders, and its deletions.

@@ -188,6 +188,14 @@ fn with_largest_timestamps<'a>(log: &'a Log<'a>) -> Vec<(i64, &'a Entry<'a>)> {
 }
 
 pub(super) fn lookups_find_the_first_record(log: &Log<'_>) -> Checked {
+    lookups_by_time(log, true)
+}
+
+pub(super) fn lookups_find_the_first_record_on_all_nodes(log: &Log<'_>) -> Checked {
+    lookups_by_time(log, false)
+}
+
+fn lookups_by_time(log: &Log<'_>, excuses_kafka: bool) -> Checked {
     let records = with_largest_timestamps(log);
     for lookup in log.binding(&log.operations.lookups).filter(|one| one.op.timestamp >= 0) {
         let (time, deleted) = (lookup.op.timestamp, log.deleted_by(lookup.ended()));
@@ -211,7 +219,8 @@ pub(super) fn lookups_find_the_first_record(log: &Log<'_>) -> Checked {
             // Kafka looks in one segment only, whose matching records may be gone.
             None if log.settings.is_compacted || deleted > 0 => continue,
             // It may also look in a segment that it truncated after a restart, and that has lost its largest timestamp.
-            None if log.faults.may_restart(lookup.node, 0, lookup.ended())
+            None if excuses_kafka
+                && log.faults.may_restart(lookup.node, 0, lookup.ended())
                 && log.leaders.values().any(|view| view.op.leader != lookup.node) =>
             {
                 continue;

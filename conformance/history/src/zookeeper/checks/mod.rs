@@ -96,7 +96,11 @@ pub(super) fn find(operations: &[Operation<Op>]) -> (Vec<(Check, Anomaly)>, Vec<
 
 pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
     let (found, unverified) = find(operations);
-    Findings { anomalies: found.into_iter().map(|(_, anomaly)| anomaly).collect(), unverified }
+    Findings {
+        anomalies: found.into_iter().map(|(_, anomaly)| anomaly).collect(),
+        unverified,
+        warnings: Vec::new(),
+    }
 }
 
 /// Adds lines that an anomaly rests on, but that are too many to show.

@@ -122,6 +122,7 @@ impl Admin {
 
     async fn delete(&mut self) -> Result<(), Failure> {
         let Some((topic, partition)) = self.topics.pop_front() else { return Ok(()) };
+        self.describe_if_listed(self.node, &partition).await;
         delete_topic(&mut self.client, self.node, &partition).await?;
         self.deleted =
             (partition.id != Uuid::default() && !self.retired.contains(&topic.name)).then_some(topic);
@@ -189,9 +190,13 @@ impl Admin {
             )
             .await,
         );
-        // A node that lists this topic cannot describe an earlier one with its name.
-        if lock(&self.client.shared.view).at(replica, &partition).is_some() {
-            drop(describe(&mut self.client, replica, &partition, SETTING).await);
+        self.describe_if_listed(replica, &partition).await;
+    }
+
+    /// A node that lists this topic cannot describe an earlier one with its name.
+    async fn describe_if_listed(&mut self, node: Node, partition: &Partition) {
+        if lock(&self.client.shared.view).at(node, partition).is_some() {
+            drop(describe(&mut self.client, node, partition, SETTING).await);
         }
     }
 }

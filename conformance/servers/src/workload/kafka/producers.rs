@@ -23,6 +23,9 @@ const BY_NAME: i16 = 12;
 /// `max.in.flight.requests.per.connection`.
 const IN_FLIGHT_MAX: usize = 5;
 
+/// That many batches fill more than one of the smallest segments.
+const TAIL_BATCHES: usize = 30;
+
 /// How many idle producers a partition has.
 const IDLE_MAX: usize = 4;
 
@@ -148,6 +151,7 @@ pub(super) async fn produce(client: &mut Client, node: Node, batch: Batch) -> Re
 
 /// Writes to all partitions that one node says it leads, in one request, with any `acks`.
 pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Partition]>) {
+    let mut was_replicating = false;
     loop {
         client.pause(120).await;
         let led = |partition: &Partition| {
@@ -177,6 +181,27 @@ pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Parti
             }
             .await;
             client.report(node, "Produce", &result);
+            if acks == ALL
+                && std::mem::replace(&mut was_replicating, result.is_ok())
+                && result == Err(Failure::Code(ErrorCode::REQUEST_TIMED_OUT))
+            {
+                write_long_tail(&mut client, node, &partitions).await;
+            }
+        }
+    }
+}
+
+/// A leader that cannot replicate then rolls and compacts segments that it may have to truncate.
+async fn write_long_tail(client: &mut Client, node: Node, partitions: &[Partition]) {
+    let is_led =
+        |one: &&Partition| !one.is_idle() && one.leader(client).is_some_and(|(leader, _)| leader == node);
+    let mut led: Vec<_> = partitions.iter().filter(is_led).collect();
+    led.retain(|one| one.policy == Policy::Compacted || client.rng.u8(..4) == 0);
+    for _ in (0..TAIL_BATCHES).filter(|_| !led.is_empty()) {
+        let batches: Vec<_> = led.iter().map(|one| Batch::draw(client, one, None)).collect();
+        let Ok(sent) = send(client, node, &batches, 1, 100).await else { return };
+        if sent.results().await.iter().any(Result::is_err) {
+            return;
         }
     }
 }

@@ -92,9 +92,10 @@ impl Reader {
 
     /// Fetches once. Fails unless it has reached its goals.
     async fn poll(&mut self) -> Result<(), String> {
-        // A paused partition leaves the session, and returns with the next fetch.
-        let paused = Some(self.client.rng.usize(..8 * self.partitions.len()))
-            .filter(|place| self.session.cached.contains_key(place));
+        // A paused partition leaves the session, and returns with the next fetch. That would free one that is stuck.
+        let paused = Some(self.client.rng.usize(..8 * self.partitions.len())).filter(|&place| {
+            self.session.cached.contains_key(&place) && self.offsets[place] >= self.goals[place]
+        });
         let (node, errors) = (self.node, self.fetch_all(paused).await);
         let errors = errors.map_err(|failure| {
             self.session = Session::default();
@@ -107,7 +108,7 @@ impl Reader {
                     .at(node, &self.partitions[place])
                     .is_some_and(|view| view.leader != Some(node))
         };
-        let mut served = self.session.cached.keys().copied().chain(paused);
+        let mut served = self.session.cached.keys().copied();
         let Some(place) =
             served.find(|&place| self.offsets[place] < self.goals[place] && !is_declined(place))
         else {
