@@ -198,7 +198,9 @@ fn launch_cluster<W: Workload>(
             let cluster = start(&BTreeMap::new())?;
             let cause = fault.to_string();
             let mut lines = cause.lines().map(str::trim);
-            let [first, last] = [lines.next(), lines.next_back()].map(Option::unwrap_or_default);
+            let first = lines.next().unwrap_or_default();
+            let named = lines.clone().find(|line| settings.keys().any(|key| line.contains(key)));
+            let last = named.or(lines.next_back()).unwrap_or_default();
             statuses.leave_out(format!("the drawn settings, with which {first} {last}"));
             cluster
         }

@@ -205,7 +205,6 @@ impl Workload for Kafka {
             // Nothing is old enough to expire.
             (EXPIRY_INTERVAL, "2000".to_owned()),
             ("producer.id.expiration.check.interval.ms", "500".to_owned()),
-            ("log.cleaner.dedupe.buffer.size", (1 << 20).to_string()),
             ("max.incremental.fetch.session.cache.slots", one_of(&[1, 1000, 1000, 1000])),
             ("log.cleaner.backoff.ms", "500".to_owned()),
             ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
