@@ -1,5 +1,6 @@
 //! ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -182,17 +183,25 @@ pub(super) async fn end_of_epoch(
 pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partition]>) {
     let partitions: Vec<&Partition> =
         partitions.iter().filter(|partition| partition.policy == Policy::Deleted).collect();
+    // For each partition: its end when it was last looked up, and the last leader and epoch that all its replicas have followed.
+    let (mut ends, mut followed) = (BTreeMap::new(), BTreeMap::new());
     while let Some(&partition) = client.rng.choice(&partitions) {
         client.pause(1200).await;
         let Some((node, epoch)) = partition.leader(&client) else { continue };
         let result = async {
             let end = list_offset(&mut client, node, partition, LATEST, epoch).await?.unwrap_or(0);
             let start = partition.start().min(end);
-            let offset =
-                if client.rng.u8(..6) == 0 { end } else { client.rng.i64(start..=start.midpoint(end)) };
+            let offset = match ends.insert(partition.index, end) {
+                _ if client.rng.u8(..6) == 0 => end,
+                _ if followed.get(&partition.index) == Some(&(node, epoch)) => {
+                    client.rng.i64(start..=start.midpoint(end))
+                }
+                // A follower of Kafka 4.3.1 stops if it must truncate to a log start offset within a batch (specs/verdicts/workloads.md).
+                earlier => earlier.unwrap_or(0).min(end),
+            };
             delete(&mut client, node, partition, offset).await?;
             if client.rng.u8(..4) == 0 {
-                let offset = if client.rng.bool() { BEYOND_END } else { start / 2 };
+                let offset = if client.rng.bool() { BEYOND_END } else { offset / 2 };
                 drop(delete(&mut client, node, partition, offset).await);
             }
             // The followers that are still in sync must have deleted the records too.
@@ -215,6 +224,9 @@ pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partitio
                 }
             }
             record_partition(&mut client, node, partition).await?;
+            if partition.newest(&client).is_some_and(|view| view.isr.len() == view.replicas.len()) {
+                followed.insert(partition.index, (node, epoch));
+            }
             list_offset(&mut client, node, partition, EARLIEST, epoch).await
         }
         .await;

@@ -26,7 +26,7 @@ pub(super) struct PartitionView {
     pub(super) leader: Option<Node>,
     pub(super) epoch: Option<i32>,
     pub(super) replicas: Vec<Node>,
-    isr: Vec<Node>,
+    pub(super) isr: Vec<Node>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
