@@ -1,19 +1,20 @@
-"""Times `highwater history` on a generated Kafka history of a million operations: python3 tests/bench/histories.py target/release/highwater"""
+"""Times `highwater history` on generated histories of a million operations: python3 tests/bench/histories.py target/release/highwater"""
 
 import json
+import os
 import random
-import resource
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
-from itertools import count, islice
+from itertools import count, islice, product
 
 OPERATIONS = 1_000_000
 CLIENTS = 10
 
 
-def operations(partitions: int) -> Iterator[dict[str, object]]:
+def kafka(partitions: int) -> Iterator[dict[str, object]]:
     """A valid run of overlapping requests. One in a hundred writes times out, and is stored anyway."""
     draw = random.Random(1)
     logs: list[list[dict[str, object]]] = [[] for _ in range(partitions)]
@@ -37,18 +38,39 @@ def operations(partitions: int) -> Iterator[dict[str, object]]:
                 yield line | {"op": "offset-commit", "group": "g", "offset": len(log)}
 
 
+def zookeeper(znodes: int) -> Iterator[dict[str, object]]:
+    """Sessions take turns to write with a version, sync and read. Each request overlaps those of most other sessions."""
+    draw = random.Random(1)
+    stats: dict[str, dict[str, int]] = {}
+    zxid = 0
+    for step in count():
+        path, now = f"/z{draw.randrange(znodes)}", 1000 + 100 * step
+        line = {"client": f"c{step % CLIENTS}", "start": now - draw.randrange(490), "end": now + draw.randrange(490), "node": 1, "outcome": "ok"}
+        stat, kind = stats.get(path), draw.randrange(5)
+        if not stat or kind < 2:
+            zxid += 1
+            stats[path] = stat | {"mzxid": zxid, "version": stat["version"] + 1} if stat else {"czxid": zxid, "mzxid": zxid, "version": 0}
+            write: dict[str, object] = {"op": "set-data", "version": stat["version"]} if stat else {"op": "create"}
+            yield line | write | {"path": path, "data": f"v{zxid}", "stat": stats[path], "zxid": zxid}
+        elif kind == 2:
+            yield line | {"op": "sync", "zxid": zxid}
+        else:
+            yield line | {"op": "get-data", "path": path, "data": f"v{stat['mzxid']}", "stat": stat, "zxid": zxid}
+
+
 def main(command: str) -> None:
-    print("| history | size | CPU time | memory |\n|---|---|---|---|")
-    for partitions in (100, 1):
+    print("| protocol | partitions or znodes | size | time | CPU time | memory |\n|---|---|---|---|---|---|")
+    for operations, keys in product((kafka, zookeeper), (100, 1)):
         with tempfile.NamedTemporaryFile("w") as file:
-            file.write('{"history":"kafka"}\n')
-            file.writelines(json.dumps(line, separators=(",", ":")) + "\n" for line in islice(operations(partitions), OPERATIONS))
+            file.write(json.dumps({"history": operations.__name__}) + "\n")
+            file.writelines(json.dumps(line, separators=(",", ":")) + "\n" for line in islice(operations(keys), OPERATIONS))
             file.flush()
-            before = resource.getrusage(resource.RUSAGE_CHILDREN)
-            subprocess.run([command, "history", file.name], check=True, stdout=subprocess.DEVNULL)
-            after = resource.getrusage(resource.RUSAGE_CHILDREN)
-            seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-            print(f"| Kafka, {partitions} partitions | {file.tell() / 1e6:.0f} MB | {seconds:.1f} s | {after.ru_maxrss / 1e6:.1f} GB |")
+            began, process = time.monotonic(), subprocess.Popen([command, "history", file.name], stdout=sys.stderr)
+            _, status, usage = os.wait4(process.pid, 0)
+            if status:
+                sys.exit(f"the history of {operations.__name__} does not pass")
+            times = f"{time.monotonic() - began:.1f} s | {usage.ru_utime + usage.ru_stime:.1f} s"
+            print(f"| {operations.__name__} | {keys} | {file.tell() / 1e6:.0f} MB | {times} | {usage.ru_maxrss / 1e6:.1f} GB |")
 
 
 if __name__ == "__main__":
