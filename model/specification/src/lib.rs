@@ -1,0 +1,5 @@
+//! Kafka's three leader elections as plain Stateright models. `cargo spec` checks them; see `specs/manual/specifications.md`.
+
+#[doc(hidden)]
+pub mod check;
+mod walk;
