@@ -8,10 +8,15 @@ use clap::Parser;
 /// Checks and proves the specifications of Kafka's elections
 #[derive(Parser)]
 #[command(name = "cargo spec", bin_name = "cargo spec")]
-enum Command {}
+enum Command {
+    /// The controllers' quorum, with pre-vote, voter changes and snapshots
+    Kraft(highwater_specification::kraft::command::Options),
+}
 
 fn main() -> std::io::Result<ExitCode> {
-    let (report, code): (String, ExitCode) = match Command::parse() {};
+    let (report, code): (String, ExitCode) = match Command::parse() {
+        Command::Kraft(options) => options.run().unwrap_or_else(|error| error.exit()),
+    };
     std::io::stdout().write_all(report.as_bytes())?;
     Ok(code)
 }

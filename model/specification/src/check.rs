@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use highwater_stateright::story::Story;
 use highwater_stateright::{Checkable, Highwater};
 use stateright::{Checker, Expectation, HasDiscoveries};
 
@@ -21,6 +22,14 @@ pub trait Specification: Checkable {
 
     /// The same state for all that differ only in the names of their nodes.
     fn representative(&self, state: &Self::State) -> Self::State;
+
+    /// Improves the story of a path, which is otherwise drawn from `Debug` output.
+    fn redraw(&self, _start: &Self::State, _steps: &[(Self::Action, Self::State)], _story: &mut Story) {}
+
+    /// The node that takes an action. Random walks slow some nodes down for a while, as a partition would.
+    fn node_of(&self, _action: &Self::Action) -> Option<usize> {
+        None
+    }
 }
 
 /// How to search.
@@ -28,10 +37,10 @@ pub trait Specification: Checkable {
 #[command(next_help_heading = "Search")]
 pub struct Search {
     /// Use Stateright's own checker, without symmetry
-    #[arg(long, conflicts_with_all = ["walks", "timeout", "json", "svg", "html"])]
+    #[arg(long, conflicts_with_all = ["walks", "timeout", "memory", "json", "svg", "html"])]
     stateright: bool,
     /// Take this many random walks instead. Without a violation, the verdict is "sampled" and the exit code 3
-    #[arg(long, value_name = "N", conflicts_with_all = ["threads", "timeout", "json", "svg", "html"])]
+    #[arg(long, value_name = "N", conflicts_with_all = ["threads", "timeout", "memory", "json", "svg", "html"])]
     walks: Option<NonZeroUsize>,
     /// The seed of the first walk
     #[arg(long, value_name = "N", default_value_t = 1, requires = "walks")]
@@ -42,6 +51,9 @@ pub struct Search {
     /// Stop, incomplete, after this time
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
+    /// Stop, incomplete, once the search uses this many GiB
+    #[arg(long, value_name = "GIB", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    memory: u16,
     /// Write the report as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -65,6 +77,7 @@ impl Search {
             return with_stateright(model, threads);
         }
         let mut search = model.highwater().name(M::NAME).threads(threads).symmetry_with(M::representative);
+        search = search.redraw(M::redraw).memory_limit(u64::from(self.memory) << 30);
         if let Some(time) = self.timeout {
             search = search.timeout(time);
         }
@@ -87,7 +100,7 @@ fn with_stateright<M: Specification>(model: M, threads: usize) -> (String, ExitC
     let (witnesses, claims): (Vec<_>, Vec<_>) =
         done.model().properties().into_iter().partition(|one| one.expectation == Expectation::Sometimes);
     if let Some((name, path)) = claims.iter().find_map(|one| Some((one.name, done.discovery(one.name)?))) {
-        return (walk::violation::<M>(name, &path.into_actions()), VIOLATED.into());
+        return (walk::violation(done.model(), name, &path.into_actions()), VIOLATED.into());
     }
     match witnesses.iter().find(|one| done.discovery(one.name).is_none()) {
         Some(one) => (format!("{}: VIOLATED: no state has {}\n", M::NAME, one.name), VIOLATED.into()),

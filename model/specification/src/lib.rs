@@ -2,4 +2,5 @@
 
 #[doc(hidden)]
 pub mod check;
+pub mod kraft;
 mod walk;

@@ -22,13 +22,20 @@ pub(crate) fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
     let mut rng = Rng::with_seed(seed);
     let start = rng.choice(model.init_states()).expect("a specification has an initial state");
     let (mut steps, mut weights): (Vec<(M::Action, M::State)>, _) = (Vec::new(), HashMap::new());
+    let (period, mut speeds) = (rng.usize(10..80), HashMap::new());
     while steps.len() < STEPS_MAX {
+        if rng.usize(..period) == 0 {
+            speeds.clear();
+        }
         let (state, mut actions) = (steps.last().map_or(&start, |(_, state)| state), Vec::new());
         model.actions(state, &mut actions);
         // Sorting by exponentially distributed delays draws by weight, without replacement.
         actions.sort_by_cached_key(|action| {
             let weight = *weights.entry(discriminant(action)).or_insert_with(|| 4f64.powi(rng.i32(0..4)));
-            (rng.f64().ln().abs() / weight).to_bits()
+            let draw_speed = || if rng.f64() < 0.4 { 1e-4 } else { 1.0 };
+            let speed =
+                model.node_of(action).map_or(1.0, |node| *speeds.entry(node).or_insert_with(draw_speed));
+            (rng.f64().ln().abs() / weight / speed).to_bits()
         });
         let step = actions.into_iter().find_map(|action| {
             let next = model.next_state(state, action.clone())?;
@@ -41,7 +48,7 @@ pub(crate) fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
 }
 
 /// Leaves out actions for as long as the rest still ends in a bad state.
-fn shrink<M: Specification>(model: &M, walk: Walk<M>, is_bad: impl Fn(&M::State) -> bool) -> Vec<M::Action> {
+fn shrink<M: Specification>(model: &M, walk: &Walk<M>, is_bad: impl Fn(&M::State) -> bool) -> Vec<M::Action> {
     let replay = |actions: &[M::Action]| {
         let (mut state, mut taken, mut actions) = (walk.start.clone(), Vec::new(), actions.iter());
         while !is_bad(&state) {
@@ -64,9 +71,11 @@ fn shrink<M: Specification>(model: &M, walk: Walk<M>, is_bad: impl Fn(&M::State)
     actions
 }
 
-pub(crate) fn violation<M: Specification>(property: &str, actions: &[M::Action]) -> String {
-    let steps: Vec<String> =
-        (1..).zip(actions).map(|(number, action)| format!("{number:>4}. {action:?}\n")).collect();
+pub(crate) fn violation<M: Specification>(model: &M, property: &str, actions: &[M::Action]) -> String {
+    let steps: Vec<String> = (1..)
+        .zip(actions)
+        .map(|(number, action)| format!("{number:>4}. {}\n", model.format_action(action)))
+        .collect();
     format!("{}: VIOLATED: {property}\n{}", M::NAME, steps.concat())
 }
 
@@ -83,7 +92,7 @@ pub(crate) fn report<M: Specification>(model: &M, first_seed: u64, walks: usize)
                     *reached.entry(property.name).or_default() += usize::from(states.any(holds))
                 }
                 Expectation::Always if !states.all(holds) => {
-                    let text = violation::<M>(property.name, &shrink(model, walk, |state| !holds(state)));
+                    let text = violation(model, property.name, &shrink(model, &walk, |state| !holds(state)));
                     return (format!("{text}repeat it with --walks 1 --seed {seed}\n"), VIOLATED.into());
                 }
                 Expectation::Always | Expectation::Eventually => {}

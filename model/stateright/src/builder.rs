@@ -253,6 +253,20 @@ impl<M: Checkable> Builder<M> {
         self.with(|plan| plan.settings.visitor = Some(Box::new(visitor)))
     }
 
+    /// Lets `redraw` change each story, for example to give every node a lane. It also gets the initial state, and each
+    /// action with the state after it.
+    pub fn redraw(
+        self,
+        redraw: impl Fn(&M, &M::State, &[(M::Action, M::State)], &mut Story) + Send + Sync + 'static,
+    ) -> Self {
+        let story_builder = move |model: &M, walk: Walk<M>, heading| {
+            let mut story = draw::tell(model, &walk, heading);
+            redraw(model, &walk.start, &walk.steps, &mut story);
+            story
+        };
+        self.with(|plan| plan.settings.story_builder = Box::new(story_builder))
+    }
+
     /// Draws paths with the lanes and logs of one of Highwater's models, for a model that wraps it.
     pub fn drawn_as<B>(self, inner: fn(&M) -> &B) -> Self
     where

@@ -1,0 +1,147 @@
+//! The parameters of the model, and the actions that its bounds offer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Action, Difference, Flaw, Id, Node, State, Step, flaws, kafka};
+
+/// The specification at some bounds.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Kraft {
+    pub bounds: Bounds,
+    pub flaw: Option<Flaw>,
+    /// Where to follow Kafka 4.3.1. Not used together with a flaw.
+    pub differences: Vec<Difference>,
+    /// The properties to check. Empty for all.
+    pub only: Vec<String>,
+}
+
+impl Kraft {
+    /// The correct protocol.
+    pub fn new(bounds: Bounds) -> Self {
+        Self { bounds, flaw: None, differences: Vec::new(), only: Vec::new() }
+    }
+
+    pub(super) fn has(&self, flaw: Flaw) -> bool {
+        self.flaw == Some(flaw) || self.differences.iter().any(|one| one.relaxes() == Some(flaw))
+    }
+
+    /// [`Kraft::step`], as a flaw or Kafka's rules change it.
+    pub(super) fn step_by_rules(&self, node: &mut Node, action: &Action) -> Step {
+        match self.flaw {
+            Some(flaw) => flaws::step(self, flaw, node, action),
+            None if self.differences.is_empty() => self.step(node, action),
+            None => kafka::step(self, node, action),
+        }
+    }
+}
+
+/// What makes the model finite, and which features are on. `cargo spec kraft --help` describes the fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Bounds {
+    pub nodes: u8,
+    pub observers: u8,
+    pub epochs: u8,
+    pub messages: u8,
+    pub records: u8,
+    pub changes: u8,
+    pub snapshots: u8,
+    pub wipes: u8,
+    pub pre_vote: bool,
+    pub resignations: bool,
+    pub restarts: bool,
+    pub late_flushes: bool,
+    pub duplicates: bool,
+}
+
+impl Bounds {
+    /// Three voters, two epochs, one message in flight, and no optional feature.
+    pub const PLAIN: Self = Self {
+        nodes: 3,
+        observers: 0,
+        epochs: 2,
+        messages: 1,
+        records: 0,
+        changes: 0,
+        snapshots: 0,
+        wipes: 0,
+        pre_vote: false,
+        resignations: false,
+        restarts: false,
+        late_flushes: false,
+        duplicates: false,
+    };
+
+    /// The searches of `cargo spec kraft`. The first has the four epochs that Figure 8 needs.
+    pub const DEFAULTS: [Self; 3] = [
+        Self { epochs: 4, ..Self::PLAIN },
+        Self { pre_vote: true, changes: 1, snapshots: 1, ..Self::PLAIN },
+        Self { records: 1, restarts: true, late_flushes: true, ..Self::PLAIN },
+    ];
+
+    /// Every action that the bounds leave. Each one's guard is in its function.
+    pub(super) fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        let history = &state.history;
+        for (id, node) in (0..).zip(&state.nodes) {
+            actions.push(Action::Timeout(id));
+            if state.network.len() < self.messages.into() {
+                actions.push(Action::SendFetch(id));
+                for peer in state.nodes.iter().map(|peer| peer.key).filter(|peer| peer.id != id) {
+                    actions
+                        .extend([Action::SendVoteRequest(id, peer), Action::SendBeginQuorumEpoch(id, peer)]);
+                    actions.extend(self.resignations.then_some(Action::SendEndQuorumEpoch(id, peer)));
+                }
+            }
+            actions.extend((history.records < self.records).then(|| Action::Append(id, history.records + 1)));
+            actions.extend((history.snapshots < self.snapshots).then_some(Action::TakeSnapshot(id)));
+            actions.extend(self.resignations.then_some(Action::Resign(id)));
+            actions.extend(self.late_flushes.then_some(Action::Flush(id)));
+            actions.extend(self.restarts.then_some(Action::Restart(id)));
+            if history.wiped.len() < self.wipes.into() && !history.wiped.contains(&id) {
+                actions.push(Action::LoseDisk(id, state.initial_voters.clone()));
+            }
+            if history.changes < self.changes && node.is_leader() {
+                let known = state.nodes.iter().map(|peer| peer.key).chain(node.voters.iter().copied());
+                let others = subsets(known.collect()).into_iter().filter(|voters| *voters != *node.voters);
+                actions.extend(others.map(|voters| Action::ChangeVoters(id, Arc::new(voters))));
+            }
+        }
+        for message in &state.network {
+            actions.extend([Action::Receive(message.clone()), Action::Lose(message.clone())]);
+            actions.extend(self.duplicates.then(|| Action::Duplicate(message.clone())));
+        }
+    }
+}
+
+pub(super) fn subsets<T: Ord + Copy>(items: BTreeSet<T>) -> Vec<BTreeSet<T>> {
+    let mut subsets = vec![BTreeSet::new()];
+    for item in items {
+        let without = subsets.len();
+        subsets.extend_from_within(..);
+        subsets[without..].iter_mut().for_each(|subset| _ = subset.insert(item));
+    }
+    subsets
+}
+
+impl Action {
+    /// The node that takes the step.
+    pub fn node(&self) -> Id {
+        use Action::*;
+        match self {
+            Timeout(id) | Resign(id) | SendFetch(id) | TakeSnapshot(id) | Flush(id) | Restart(id) => *id,
+            SendVoteRequest(id, _) | SendBeginQuorumEpoch(id, _) | SendEndQuorumEpoch(id, _) => *id,
+            Append(id, _) | ChangeVoters(id, _) | LoseDisk(id, _) => *id,
+            Receive(message) | Duplicate(message) | Lose(message) => message.to.id,
+        }
+    }
+
+    /// The message that the node handles.
+    pub(super) fn received(&self) -> Option<&super::Message> {
+        match self {
+            Self::Receive(message) | Self::Duplicate(message) => Some(message),
+            _ => None,
+        }
+    }
+}
