@@ -11,11 +11,17 @@ use clap::Parser;
 enum Command {
     /// The controllers' quorum, with pre-vote, voter changes and snapshots
     Kraft(highwater_specification::kraft::command::Options),
+    /// A partition: replication, the ISR, and clean and unclean elections
+    Isr(highwater_specification::isr::command::Options),
+    /// A compacted partition: a deleted key that returns
+    Compaction(highwater_specification::compaction::command::Options),
 }
 
 fn main() -> std::io::Result<ExitCode> {
     let (report, code): (String, ExitCode) = match Command::parse() {
         Command::Kraft(options) => options.run().unwrap_or_else(|error| error.exit()),
+        Command::Isr(options) => options.run().unwrap_or_else(|error| error.exit()),
+        Command::Compaction(options) => options.run(),
     };
     std::io::stdout().write_all(report.as_bytes())?;
     Ok(code)

@@ -2,5 +2,7 @@
 
 #[doc(hidden)]
 pub mod check;
+pub mod compaction;
+pub mod isr;
 pub mod kraft;
 mod walk;

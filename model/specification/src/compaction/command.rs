@@ -1,0 +1,51 @@
+//! `cargo spec compaction`.
+
+use std::process::ExitCode;
+
+use clap::value_parser;
+
+use super::Compaction;
+use crate::check::Search;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Rule {
+    /// A follower copies its log again when it meets a gap
+    Recopy,
+    /// A leader keeps tombstones while a follower is behind
+    KeepTombstones,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// highwater.replica.recopy.enable=true
+    #[arg(long)]
+    recopy: bool,
+    /// Switch one half of that setting off
+    #[arg(long, value_name = "RULE", requires = "recopy")]
+    without: Option<Rule>,
+    /// Check only that a key returns exactly when the leader has missed its tombstone
+    #[arg(long)]
+    cause: bool,
+    /// Replicas
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
+    nodes: u8,
+    /// Values and tombstones written
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
+    records: u8,
+    #[command(flatten)]
+    search: Search,
+}
+
+impl Options {
+    /// Returns the report and the exit code.
+    pub fn run(self) -> (String, ExitCode) {
+        let (report, code) = self.search.run(Compaction {
+            nodes: self.nodes.into(),
+            records: self.records.into(),
+            recopies: self.recopy && self.without != Some(Rule::Recopy),
+            keeps_tombstones: self.recopy && self.without != Some(Rule::KeepTombstones),
+            cause_only: self.cause,
+        });
+        (format!("bounds: --nodes {} --records {}\n{report}", self.nodes, self.records), code)
+    }
+}
