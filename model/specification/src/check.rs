@@ -30,6 +30,12 @@ pub trait Specification: Checkable {
     fn node_of(&self, _action: &Self::Action) -> Option<usize> {
         None
     }
+
+    /// A factor on how often random walks take an action. `speed` gives the current speed, at most 1, of a node or of
+    /// anything else that the model numbers.
+    fn weight(&self, _state: &Self::State, _action: &Self::Action, _speed: impl FnMut(usize) -> f64) -> f64 {
+        1.0
+    }
 }
 
 /// How to search.

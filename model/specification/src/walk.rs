@@ -32,9 +32,10 @@ pub(crate) fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
         // Sorting by exponentially distributed delays draws by weight, without replacement.
         actions.sort_by_cached_key(|action| {
             let weight = *weights.entry(discriminant(action)).or_insert_with(|| 4f64.powi(rng.i32(0..4)));
-            let draw_speed = || if rng.f64() < 0.4 { 1e-4 } else { 1.0 };
-            let speed =
-                model.node_of(action).map_or(1.0, |node| *speeds.entry(node).or_insert_with(draw_speed));
+            let mut speed_of =
+                |node| *speeds.entry(node).or_insert_with(|| if rng.f64() < 0.4 { 1e-4 } else { 1.0 });
+            let speed = model.node_of(action).map_or(1.0, &mut speed_of);
+            let weight = weight * model.weight(state, action, speed_of);
             (rng.f64().ln().abs() / weight / speed).to_bits()
         });
         let step = actions.into_iter().find_map(|action| {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::bounds::subsets;
 use super::properties::{last_voters, latest_leader};
-use super::{Action, Kraft, Node, ReplicaKey, Role, State, is_majority, voter_sets};
+use super::{Action, Id, Kraft, Node, ReplicaKey, Role, State, is_majority, voter_sets};
 
 /// Nodes that are a majority of the committed voter set, and of every uncommitted one, can elect one of themselves.
 pub(super) fn electable(model: &Kraft, state: &State) -> bool {
@@ -110,6 +110,15 @@ fn announced<'a>(model: &'a Kraft, state: &State) -> Option<(ReplicaKey, Cluster
         cluster.take(Action::SendBeginQuorumEpoch(leader.id, node.key));
     }
     Some((leader, cluster))
+}
+
+/// The receiver of the request that `send` sends, if it or its response would change a node.
+pub(super) fn useful_receiver(model: &Kraft, state: &State, send: &Action) -> Option<Id> {
+    let request =
+        model.step_by_rules(&mut Node::clone(&state.nodes[usize::from(send.node())]), send).ok()??;
+    let mut cluster = Cluster::of(model, state);
+    cluster.take(send.clone());
+    cluster.nodes.iter().zip(&state.nodes).any(|(is, was)| *is != **was).then_some(request.to.id)
 }
 
 /// Nodes on a network that delivers at once.

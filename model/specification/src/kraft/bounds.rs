@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Action, Difference, Flaw, Id, Node, State, Step, flaws, kafka};
+use super::{Action, Difference, Flaw, Id, Node, ReplicaKey, State, Step, flaws, kafka};
 
 /// The specification at some bounds.
 #[derive(Debug, Clone)]
@@ -75,10 +75,12 @@ impl Bounds {
     };
 
     /// The searches of `cargo spec kraft`. The first has the four epochs that Figure 8 needs.
-    pub const DEFAULTS: [Self; 3] = [
+    pub const DEFAULTS: [Self; 5] = [
         Self { epochs: 4, ..Self::PLAIN },
-        Self { pre_vote: true, changes: 1, snapshots: 1, ..Self::PLAIN },
-        Self { records: 1, restarts: true, late_flushes: true, ..Self::PLAIN },
+        Self { epochs: 1, pre_vote: true, changes: 1, snapshots: 1, ..Self::PLAIN },
+        Self { changes: 2, ..Self::PLAIN },
+        Self { messages: 2, ..Self::PLAIN },
+        Self { restarts: true, late_flushes: true, ..Self::PLAIN },
     ];
 
     /// Every action that the bounds leave. Each one's guard is in its function.
@@ -103,7 +105,8 @@ impl Bounds {
                 actions.push(Action::LoseDisk(id, state.initial_voters.clone()));
             }
             if history.changes < self.changes && node.is_leader() {
-                let known = state.nodes.iter().map(|peer| peer.key).chain(node.voters.iter().copied());
+                let known =
+                    state.nodes.iter().flat_map(|peer| [peer.key, ReplicaKey { directory: 0, ..peer.key }]);
                 let others = subsets(known.collect()).into_iter().filter(|voters| *voters != *node.voters);
                 actions.extend(others.map(|voters| Action::ChangeVoters(id, Arc::new(voters))));
             }

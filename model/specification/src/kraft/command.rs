@@ -7,7 +7,7 @@ use clap::{ValueEnum, value_parser};
 use highwater_stateright::story::Story;
 
 use super::properties::INVARIANTS;
-use super::{Action, Bounds, Difference, Flaw, Kraft, State, story, symmetry};
+use super::{Action, Bounds, Difference, Flaw, Kraft, State, availability, story, symmetry};
 use crate::check::{Search, Specification};
 
 impl Specification for Kraft {
@@ -23,6 +23,27 @@ impl Specification for Kraft {
 
     fn node_of(&self, action: &Action) -> Option<usize> {
         (!matches!(action, Action::Lose(_))).then(|| action.node().into())
+    }
+
+    /// Mostly, messages arrive, requests go where they change something, and timers expire when there is nothing else to do.
+    fn weight(&self, state: &State, action: &Action, mut speed: impl FnMut(usize) -> f64) -> f64 {
+        let mut request =
+            || availability::useful_receiver(self, state, action).map_or(1e-4, |id| 30.0 * speed(id.into()));
+        match action {
+            Action::Receive(_) => 1000.0,
+            Action::Lose(_) if state.network.len() == usize::from(self.bounds.messages) => 30.0,
+            Action::SendVoteRequest(..)
+            | Action::SendBeginQuorumEpoch(..)
+            | Action::SendEndQuorumEpoch(..) => request(),
+            // Replication also stalls at some offsets of some epochs, which leaves logs that diverge.
+            Action::SendFetch(id) => {
+                let node = &state.nodes[usize::from(*id)];
+                request() * speed(1000 * usize::from(node.epoch) + node.log.len())
+            }
+            Action::Timeout(_) => 0.3,
+            Action::Resign(_) | Action::Restart(_) | Action::LoseDisk(..) => 0.03,
+            _ => 3.0,
+        }
     }
 }
 
