@@ -77,7 +77,7 @@ impl Bounds {
     /// The searches of `cargo spec kraft`. The first has the four epochs that Figure 8 needs.
     pub const DEFAULTS: [Self; 5] = [
         Self { epochs: 4, ..Self::PLAIN },
-        Self { epochs: 1, pre_vote: true, changes: 1, snapshots: 1, ..Self::PLAIN },
+        Self { observers: 1, pre_vote: true, changes: 1, snapshots: 1, ..Self::PLAIN },
         Self { changes: 2, ..Self::PLAIN },
         Self { messages: 2, ..Self::PLAIN },
         Self { restarts: true, late_flushes: true, ..Self::PLAIN },

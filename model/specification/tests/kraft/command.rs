@@ -89,7 +89,7 @@ fn a_walk_finds_figure_8_with_five_voters() {
 }
 
 #[test]
-#[ignore = "takes half a minute"]
+#[ignore = "a minute: .ci/specifications"]
 fn full_the_default_searches_hold() {
     assert_eq!(expect("", 0, &[]).matches("kraft  holds").count(), 5);
 }

@@ -31,9 +31,9 @@ fn symmetry_loses_no_state() {
     }
 }
 
-/// F01's bounds are too large to search. The tie to `kraft-voters` replays its counterexample within them.
+/// F01's bounds take too long to search. The tie to `kraft-voters` replays its counterexample within them.
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "a minute: .ci/specifications"]
 fn full_every_flaw_shows_at_its_own_bounds() {
     for &(id, flaw, _, bounds) in Flaw::ALL.iter().filter(|row| row.0 != "F01") {
         let mut model = Kraft::new(bounds);
