@@ -90,6 +90,9 @@ impl<D: Disk> Node<D> {
         if let Some(id) = cleaner.running.take() {
             let mut bytes = 0;
             if let Some(replica) = broker.replicas.get_mut(&id) {
+                if replica.keeps_tombstones(config) {
+                    replica.log.keep_tombstones()?;
+                }
                 match replica.compaction().map(|_| replica.log.compact(replica.producers.state(), &Codecs)) {
                     Some(Ok(step)) => (bytes, cleaner.running) = (step.bytes, (!step.is_done).then_some(id)),
                     Some(Err(error)) => replica.give_up_compaction(&error, ports)?,

@@ -124,7 +124,7 @@ pub struct NodeConfig {
     pub metadata_records_per_batch_max: usize,
     /// Whether a partition with an empty ISR and ELR elects its last known leader as soon as that returns,
     /// even though it may have lost committed records (KIP-966, balanced recovery). Default: true, as in
-    /// Kafka.
+    /// Kafka. The key is `highwater.last.known.leader.election.enable`.
     pub last_known_leader_election: bool,
     /// Whether the controller tracks eligible leader replicas (KIP-966). Default: true.
     pub eligible_leader_replicas: bool,
@@ -154,7 +154,7 @@ pub struct NodeConfig {
     /// The topic defaults from the node's config file, with keys and values as written there
     /// (`log.segment.bytes`, `log.retention.hours`). A missing key falls back to the field of the same name
     /// above, if there is one, so a config file parser only needs to fill this map. It also holds the
-    /// cleaner's settings (`log.cleaner.*`).
+    /// cleaner's settings (`log.cleaner.*`) and `highwater.replica.recopy.enable`.
     pub topic_defaults: BTreeMap<String, String>,
     /// The maximum number of requests waiting on this node (fetches, produces, forwarded requests), across
     /// all clients and peers. Further requests are answered immediately. Default: 10,000.

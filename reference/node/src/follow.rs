@@ -15,6 +15,8 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports, RequestContext};
 use crate::store;
+use crate::tombstones::Handling;
+use crate::unclean::truncation_warning;
 
 /// A leader's response that says where the logs diverge, and the queued reads for the truncation.
 #[derive(Debug)]
@@ -168,6 +170,14 @@ impl<D: Disk> Broker<D> {
             self.pause_partition(leader, id, retry);
         }
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
+        match replica.check_gaps(ports, config, (leader, fetch), (&fetched, &bytes))? {
+            Handling::Accept => {}
+            Handling::Retry => {
+                self.pause_partition(leader, id, retry);
+                return Ok(());
+            }
+            Handling::Emptied => return self.drain(ports, id, &Bytes::new()),
+        }
         if let Some(diverging) = fetched.diverging.filter(|_| replica.log.queues_reads() && bytes.is_empty())
         {
             let read = replica.producers.queue_truncation(&replica.log, diverging);
@@ -212,7 +222,13 @@ impl<D: Disk> Broker<D> {
         (id, fetched, bytes): PartitionResponse,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
+        let (start, end, committed) =
+            (replica.core.log().start(), replica.core.log().end(), replica.core.high_watermark());
         replica.core.fetched(ports.now, leader, fetch, &fetched);
+        let truncated = replica.core.log().end().max(start)..end;
+        if !truncated.is_empty() {
+            ports.report(truncation_warning(replica.log.directory(), leader, truncated, committed));
+        }
         self.drain(ports, id, &bytes)?;
         if let Some(replica) = self.replicas.get_mut(&id) {
             replica.truncation = None;

@@ -117,6 +117,8 @@ mod snapshot;
 mod store;
 mod strays;
 mod timers;
+mod tombstones;
+mod unclean;
 mod unidentified;
 mod validate;
 mod view;

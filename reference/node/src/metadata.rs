@@ -15,6 +15,7 @@ use crate::message::{LogId, PeerRequest, PeerResponse};
 use crate::node::Node;
 use crate::ports::{Fatal, RequestContext};
 use crate::store::Loaded;
+use crate::unclean::election_warning;
 
 /// How many bytes of the log are applied at a time.
 pub(crate) const APPLY_BYTES: usize = 1 << 20;
@@ -159,7 +160,13 @@ impl<D: Disk> Node<D> {
             let batch = batch.map_err(|error| Fatal(error.to_string()))?;
             let header = batch.header();
             let records = decode(&batch, &mut self.metadata.kept)?;
+            let is_active = self.control.as_ref().is_some_and(|control| control.core.is_active());
             for record in &records {
+                if is_active
+                    && let Some(warning) = election_warning(&self.config, &self.metadata.image, record)
+                {
+                    self.ports.report(warning);
+                }
                 let change = self.metadata.image.apply(record).map_err(|error| Fatal(error.to_string()))?;
                 if let Some(broker) = &mut self.broker {
                     broker.dirty.note(change);

@@ -107,7 +107,7 @@ impl<D: Disk> Node<D> {
 }
 
 /// Iterates over the headers of validated batches.
-fn headers(records: &[u8]) -> impl Iterator<Item = BatchHeader> {
+pub(crate) fn headers(records: &[u8]) -> impl Iterator<Item = BatchHeader> {
     let mut rest = records;
     std::iter::from_fn(move || {
         let header = BatchHeader::parse(rest).ok()?;

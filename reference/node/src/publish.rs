@@ -76,6 +76,9 @@ impl<D: Disk> Broker<D> {
         if dirty.all || dirty.brokers {
             self.tell_brokers(ports, with)?;
         }
+        if dirty.all || !dirty.configs.is_empty() {
+            self.raise_min_isrs(ports, &concerned, with);
+        }
         let mut room = MADE_MAX;
         for id in &concerned {
             if !self.replicas.contains_key(id) && hosted(with, *id) {
@@ -93,6 +96,24 @@ impl<D: Disk> Broker<D> {
         self.tell_configs(ports, &dirty, with)?;
         self.raise_epochs(ports, &concerned, with, caught_up);
         Ok(true)
+    }
+
+    /// A higher `min.insync.replicas` applies before the partition's new state, and a lower one after it. Otherwise a leader
+    /// could commit with an ISR that was never large enough (`isr/elr/4`).
+    fn raise_min_isrs(
+        &mut self,
+        ports: &Ports,
+        concerned: &BTreeSet<TopicPartition>,
+        with: &mut Publisher<'_, D>,
+    ) {
+        let image = with.image;
+        for id in concerned.iter().filter(|id| image.topic(id.topic).is_some()) {
+            let Some(replica) = self.replicas.get_mut(id) else { continue };
+            let min_isr = with.settings_of(id.topic, &replica.topic).min_isr;
+            if min_isr > replica.core.config().min_isr {
+                replica.core.set_min_isr(ports.now, min_isr);
+            }
+        }
     }
 
     /// Metadata that was restored from an older copy may have lower leader epochs than the logs, which then take no records.

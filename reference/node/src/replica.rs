@@ -16,6 +16,7 @@ use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
 use crate::settings::TopicSettings;
 use crate::timers::Timer;
+use crate::tombstones::Copying;
 
 /// A replica.
 ///
@@ -31,6 +32,7 @@ pub(crate) struct Replica<D: Disk> {
     /// The topic's effective settings, shared by all its replicas.
     pub(crate) settings: Arc<TopicSettings>,
     pub(crate) follower_starts: FollowerStarts,
+    pub(crate) copying: Copying,
     pub(crate) turn: Option<FetchOrder>,
     /// Not fetched until this time, because the last response was an error.
     pub(crate) paused: Option<Instant>,
@@ -108,6 +110,7 @@ impl<D: Disk> Replica<D> {
             producers: LogProducers::default(),
             settings,
             follower_starts: FollowerStarts::none(),
+            copying: Copying::default(),
             turn: None,
             paused: None,
             armed: None,

@@ -21,6 +21,8 @@ use super::{ConfigError, Groups, Limits, Place, ServerConfig, Topics, VoterAddre
 pub(super) const ROLES: &str = "process.roles";
 const NODE_ID: &str = "node.id";
 const VOTERS: &str = "controller.quorum.voters";
+const LAST_KNOWN_LEADER: &str = "highwater.last.known.leader.election.enable";
+const RECOPY: &str = "highwater.replica.recopy.enable";
 
 pub(super) const NOBODY_CONNECTS: &str =
     "Raise it, or list the allowed hosts in max.connections.per.ip.overrides.";
@@ -50,6 +52,10 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let mut node = node(&mut values, node_id, roles, &voters);
     if zookeeper.is_some() {
         node.zookeeper = true;
+        if !node.last_known_leader_election {
+            let advice = "Remove it: on ZooKeeper the last member of an ISR always leads again.";
+            values.refuse(LAST_KNOWN_LEADER, "false", format!("true when {ZOOKEEPER} is set"), advice);
+        }
         // The broker's liveness comes from its own session, not from a controller.
         node.broker_heartbeat_interval = node.broker_heartbeat_interval.min(SESSION_LOOK_INTERVAL);
     }
@@ -305,6 +311,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
 
     node.min_insync_replicas = values.count("min.insync.replicas");
     node.unclean_leader_election_enable = values.is_on("unclean.leader.election.enable");
+    node.last_known_leader_election = values.is_on(LAST_KNOWN_LEADER);
     node.default_replication_factor = values.count("default.replication.factor");
     if node.default_replication_factor == 0 {
         let advice = "Correct it, or remove it to use the default, 1.";
@@ -335,7 +342,9 @@ fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
         }
     }
     let set = values.set();
-    let set = set.filter(|(key, _)| topic_config_of_broker(key).is_some() || key.starts_with("log.cleaner."));
+    let set = set.filter(|(key, _)| {
+        topic_config_of_broker(key).is_some() || key.starts_with("log.cleaner.") || *key == RECOPY
+    });
     set.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

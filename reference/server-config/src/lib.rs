@@ -23,6 +23,8 @@
 //!   Prometheus format. If it is unset, no metrics are served.
 //! - `highwater.quorum.trace.file` names a file to which the node appends its quorum events
 //!   (`specs/traces.md`).
+//! - `highwater.last.known.leader.election.enable` and `highwater.replica.recopy.enable` prevent two losses
+//!   that Kafka's rules allow (`specs/manual/broker.md`).
 //! - `highwater.coordination.KEY` keys are also our own. They make a broker on ZooKeeper host a coordination
 //!   server, with `KEY` as in `zoo.cfg`. Without them it hosts none.
 //! - A key that is set twice gets a warning naming both lines. Kafka also takes the last value, but silently.

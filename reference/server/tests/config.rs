@@ -571,3 +571,16 @@ fn server_of_zookeeper_is_refused_beside_a_quorum() {
         "{message}"
     );
 }
+
+#[test]
+fn settings_that_prevent_losses_reach_the_node() {
+    let identity = MetaProperties { cluster_id: "c".into(), node_id: NodeId(1), directory_id: Some(Uuid(7)) };
+    let lines = "highwater.last.known.leader.election.enable=false\nhighwater.replica.recopy.enable=true";
+    for (text, is_set) in [(COMBINED.to_owned(), false), (with(COMBINED, lines), true)] {
+        let node = read(&text).node_config(&identity, Bootstrap::default(), |_| None).expect("its directory");
+        assert_eq!(node.last_known_leader_election, !is_set);
+        assert_eq!(node.topic_defaults.contains_key("highwater.replica.recopy.enable"), is_set);
+    }
+    let message = errors(&with("zookeeper.connect=127.0.0.1:2181\nbroker.id=1", lines));
+    assert!(message.contains("election.enable: found false, expected true when zookeeper"), "{message}");
+}

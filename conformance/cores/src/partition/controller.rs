@@ -93,6 +93,7 @@ pub(crate) struct Decided {
 pub(crate) struct ControllerConfig {
     pub(crate) replicas: u8,
     pub(crate) min_isr: u8,
+    pub(crate) last_known_leader: bool,
     pub(crate) rules: Rules,
 }
 
@@ -179,7 +180,7 @@ impl ControllerConfig {
             default_replication_factor: self.replicas.into(),
             min_isr: self.min_isr.into(),
             unclean_election: false,
-            last_known_leader: false,
+            last_known_leader: self.last_known_leader,
             records_per_batch_max: 100,
             bootstrap_features: BTreeMap::new(),
         }

@@ -15,7 +15,11 @@
 //! registration, a heartbeat, AlterPartition or ElectLeaders), and its records are committed immediately.
 //! This checks its decisions. It does **not** check the rest of the controller: uncommitted records, rollback
 //! on loss of leadership, deferred responses, timed sessions, multiple partitions, controlled shutdown or
-//! unclean elections.
+//! `unclean.leader.election.enable`.
+//!
+//! The election of the last known leader (`isr/elect/4`) is on, as in the broker. The property `elections-are-clean`
+//! shows that it never happens while fewer than `min.insync.replicas` replicas have crashed. `tests.rs` allows one more
+//! crash: an acknowledged record is then lost with that election, and not without it.
 //!
 //! # State representation
 //! - Replicas, messages and controller decisions are interned by content hash, and a state is a handful of
@@ -66,7 +70,7 @@
 //!   first eligible replica while the model picks any.
 //!
 //! # Not modelled
-//! Unclean elections and recovery (KIP-704), metadata versions between a broker's current one and the latest,
+//! Other unclean elections, metadata versions between a broker's current one and the latest,
 //! reassignment, retention and log start offsets, waiting fetches, consumer fetches (the high watermark
 //! stands for what they may read), responses with multiple records, and liveness.
 
@@ -105,6 +109,9 @@ pub struct PartitionCores {
     bounds: Bounds,
     group: Group,
     controller_config: ControllerConfig,
+    /// How many replicas may have crashed uncleanly and not rejoined the ISR. The model assumes fewer than
+    /// `min.insync.replicas`.
+    unclean_max: u8,
     isr: Isr,
     model_properties: Vec<Held<Isr>>,
     replicas: Interner<Replica>,
@@ -131,8 +138,10 @@ impl PartitionCores {
             controller_config: ControllerConfig {
                 replicas: bounds.replicas,
                 min_isr: bounds.min_isr,
+                last_known_leader: true,
                 rules: controller_rules,
             },
+            unclean_max: bounds.min_isr - 1,
             model_properties: properties::of_model(&isr),
             isr,
             replicas: Interner::new(),

@@ -1,7 +1,7 @@
 //! Properties of the cores: the model's own properties, checked on the model state the cores map to,
 //! refinement of the model by every step, and properties the model cannot express.
 
-use highwater_core::partition::{PartitionError, Role};
+use highwater_core::partition::{LeaderRecovery, PartitionError, Role};
 use highwater_model::check::SpecProperty;
 use highwater_model::isr::state::{GHOST_RECOVERED, GHOST_TRUNCATED, epoch_of};
 use highwater_model::isr::{self, Isr};
@@ -72,6 +72,14 @@ pub(super) fn properties(model: &[Held<Isr>], bounds: &Bounds) -> Vec<SpecProper
         "isr/produce/1",
         "a record with acks=all is acknowledged only once it is committed on enough replicas",
         holds::<_, PROMISED_TOO_SOON>,
+    ));
+    properties.push(SpecProperty::always(
+        "elections-are-clean",
+        "isr/elect/4",
+        "the controller never falls back on the last known leader",
+        |model: &PartitionCores, state: &State| {
+            model.register(state).partition.recovery == LeaderRecovery::Recovered
+        },
     ));
     properties.extend(witnesses(bounds));
     properties

@@ -184,7 +184,7 @@ impl PartitionCores {
         if state.crashes < self.bounds.crashes {
             add(Event::ShutDown);
             let unclean = (state.unclean & !(1 << index)).count_ones();
-            if unclean + 1 < u32::from(self.bounds.min_isr) {
+            if unclean < u32::from(self.unclean_max) {
                 (0..=len(&replica.log())).for_each(|kept| add(Event::Crash { kept }));
             }
         }

@@ -1,4 +1,4 @@
-use highwater_model::check::{Options, Outcome, search};
+use highwater_model::check::{Options, Outcome, PropertyVerdict, Stop, search};
 use stateright::{Checker, Model};
 
 use super::*;
@@ -50,6 +50,25 @@ fn cores_without_reductions_hold() {
     let bounds = Bounds { epochs: 2, changes: 3, crashes: 1, losses: 1, thrift: 0, ..SMALL };
     assert_holds(Bounds { replicas: 2, ..bounds }, 69_848, 29);
     assert_holds(Bounds { thrift: 0, losses: 1, ..SMALL }, 6_097, 22);
+}
+
+#[test]
+fn last_known_leader_loses_a_record_once_every_eligible_replica_has_crashed() {
+    const PROPERTIES: [&str; 3] = ["elections-are-clean", "leader-completeness", "read-stability"];
+    let bounds = Bounds { replicas: 2, epochs: 2, changes: 5, crashes: 2, ..SMALL };
+    for (unclean_max, elects, expected) in [
+        (1, true, PropertyVerdict::Holds),
+        (2, true, PropertyVerdict::Violated),
+        (2, false, PropertyVerdict::Holds),
+    ] {
+        let mut model = PartitionCores::new(bounds, Rules::default(), ControllerRules::default());
+        model.unclean_max = unclean_max;
+        model.controller_config.last_known_leader &= elects;
+        let outcome = search(&model, &Options { stop: Stop::Decided(&PROPERTIES), ..Options::default() });
+        let verdicts = PROPERTIES
+            .map(|name| outcome.claims.iter().find(|found| found.name == name).map(|found| found.verdict));
+        assert_eq!(verdicts, [Some(expected); 3], "{unclean_max} crashes, election {elects}");
+    }
 }
 
 #[test]

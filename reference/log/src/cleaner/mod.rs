@@ -87,6 +87,10 @@ pub(crate) struct Pass {
     transactions: Option<Transactions>,
     /// Whether an unreadable batch was copied. It may hold any key, so no later tombstone may be removed.
     copied_unreadable: bool,
+    /// Whether expired tombstones stay too.
+    pub(crate) keeps_tombstones: bool,
+    /// Whether an expired tombstone was left out.
+    pub(crate) removed_tombstone: bool,
 }
 
 impl Pass {
@@ -109,6 +113,8 @@ impl Pass {
             map: OffsetMap::new(settings.map_bytes),
             transactions: None,
             copied_unreadable: false,
+            keeps_tombstones: false,
+            removed_tombstone: false,
         }
     }
 
@@ -208,7 +214,7 @@ impl Pass {
 
     /// Copies the records that are not superseded (`compaction/keep/1`, `compaction/keep/3`) or expired (`compaction/keep/4`).
     fn copy_batch(
-        &self,
+        &mut self,
         batch: &RecordBatch<'_>,
         payload: &[u8],
         must_stay: bool,
@@ -221,11 +227,13 @@ impl Pass {
         let is_mapped = header.end_offset() <= self.end;
         let horizon = delete_horizon(header);
         let has_expired = is_mapped && !self.copied_unreadable && horizon.is_some_and(|at| at <= self.now_ms);
+        let has_expired = has_expired && !self.keeps_tombstones;
         let (mut stays, mut has_tombstone) = (Vec::new(), false);
         for Record { offset, key, value, .. } in Records::new(header, payload).flatten() {
             let latest = key.and_then(|key| self.map.get(key));
             let is_tombstone = key.is_some() && value.is_none();
             let goes = latest.is_some_and(|latest| latest > offset) || is_tombstone && has_expired;
+            self.removed_tombstone |= is_tombstone && has_expired;
             // A transaction's record is in the map only if it was committed.
             has_tombstone |= is_tombstone && !goes && (!header.is_transactional() || latest == Some(offset));
             stays.push(!goes);

@@ -252,6 +252,14 @@ impl<D: Disk> Log<D> {
         Ok(step)
     }
 
+    /// Makes the running pass keep expired tombstones (`compaction/replica/6`). A pass that has already left one out is
+    /// cancelled, since that segment may not be in the log yet.
+    pub fn keep_tombstones(&mut self) -> Result<(), LogError> {
+        let Some(running) = &mut self.cleaning.running else { return Ok(()) };
+        running.pass.keeps_tombstones = true;
+        if running.pass.removed_tombstone { self.cancel_compaction() } else { Ok(()) }
+    }
+
     /// Ends the running pass, if any, and removes its unfinished files.
     pub fn cancel_compaction(&mut self) -> Result<(), LogError> {
         self.sound()?;

@@ -39,6 +39,14 @@ pub(crate) fn settled_with(adapt: impl Fn(&mut NodeConfig)) -> Cluster {
     cluster
 }
 
+/// Brokers 1 to 3 and the controller 9, once they have settled.
+pub(crate) fn separate(adapt: impl Fn(&mut NodeConfig)) -> Cluster {
+    let mut cluster =
+        Cluster::start((1..=3).map(|id| (id, Roles::BROKER)).chain([(9, Roles::CONTROLLER)]), adapt);
+    cluster.settle();
+    cluster
+}
+
 /// A [`settled`] cluster with a topic "orders", whose only partition has these replicas.
 pub(crate) fn orders(replicas: &[i32]) -> (Cluster, TopicPartition) {
     orders_with(replicas, |_| {})
@@ -90,6 +98,14 @@ impl Cluster {
     pub(crate) fn queue_disk_work(&mut self) {
         self.slow_operations = Some(SimulatedDisk::slow_operations);
         self.nodes.values_mut().for_each(Node::queue_disk_work);
+    }
+
+    /// The node of each report that contains `text`, sorted.
+    pub(crate) fn reporters(&self, text: &str) -> Vec<i32> {
+        let reports = self.reports.iter().filter(|(_, report)| report.contains(text));
+        let mut ids: Vec<i32> = reports.map(|(id, _)| id.0).collect();
+        ids.sort_unstable();
+        ids
     }
 
     /// Cuts a node's power. It loses its unflushed writes.

@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Each batch gets a segment of its own, and any dirty record makes a pass due.
-const EAGER: [(&str, &str); 3] =
+pub(crate) const EAGER: [(&str, &str); 3] =
     [("segment.bytes", "100"), ("min.cleanable.dirty.ratio", "0"), ("cleanup.policy", "compact")];
 
 fn cluster(enable: &str) -> Cluster {
@@ -41,15 +41,15 @@ fn send(cluster: &mut Cluster, partition: TopicPartition, batch: Vec<u8>) -> Res
     produced(cluster.ask(leader, batch_request(partition, Acks::All, 30_000, batch.into())))
 }
 
-fn write(cluster: &mut Cluster, partition: TopicPartition, batches: &[&str]) {
+pub(crate) fn write(cluster: &mut Cluster, partition: TopicPartition, batches: &[&str]) {
     for keys in batches {
         send(cluster, partition, batch(BatchBuilder::default(), 0, keys)).expect("acknowledged");
     }
 }
 
 /// The offsets of the records that a consumer gets from a node.
-fn offsets(cluster: &mut Cluster, id: i32, partition: TopicPartition) -> Vec<Offset> {
-    let (mut offsets, mut from) = (Vec::new(), 0);
+pub(crate) fn offsets(cluster: &mut Cluster, id: i32, partition: TopicPartition) -> Vec<Offset> {
+    let (mut offsets, mut from) = (Vec::new(), cluster.fetch(id, partition, 0, 0).0.log_start);
     loop {
         let (answer, bytes) = cluster.fetch(id, partition, from, 0);
         if bytes.is_empty() {

@@ -52,6 +52,7 @@
 //!   the response. A leader that gets this error falls back to the committed ISR. In Kafka a delayed copy of
 //!   its request may still be granted, and the leader then commits without a member until it learns of that
 //!   (isr/isr/7).
+//! - Raising min.insync.replicas bumps the partition epochs in the same way (isr/elr/4).
 //!
 //! # Not implemented
 //! - Replica reassignment (KIP-455). Adding and removing replicas in a log written elsewhere are preserved,

@@ -201,3 +201,23 @@ fn steps_are_bounded() {
     assert!(largest.is_some_and(|bytes| bytes <= 512 << 10), "{largest:?}");
     assert_eq!(replica.read().1.len(), 2);
 }
+
+#[test]
+fn tombstone_that_is_still_in_the_log_can_be_kept_at_any_step_of_a_pass() {
+    for steps in 0.. {
+        let mut replica = Replica::with(&["a=1", "a b=1", "c=1"]);
+        replica.clean(NOW);
+        replica.append("d=1");
+        let (later, end) = (NOW + RETENTION_MS, replica.end());
+        replica.step(steps, later, end).expect("compacted");
+        if !replica.shown().starts_with("1:a") {
+            assert!(steps > 2);
+            break;
+        }
+        while replica.log.begin_compaction(&replica.settings, later, end).expect("begun") {
+            replica.log.keep_tombstones().expect("kept");
+            replica.log.compact(replica.producers.state(), &super::NoCodecs).expect("compacted");
+        }
+        assert_eq!(replica.shown(), "1:a 2:b=1 3:c=1 4:d=1", "after {steps} steps");
+    }
+}

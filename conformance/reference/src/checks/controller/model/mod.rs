@@ -258,10 +258,12 @@ impl Model {
         let mut elects = false;
         for change in changes {
             if self.own_setting(&key, &change.key) != value(change).as_deref() {
+                let before: Vec<_> = self.topics.keys().map(|id| (*id, self.min_isr(*id))).collect();
                 self.set(&key, &change.key, value(change).as_deref());
                 elects |= change.key == UNCLEAN_ELECTION;
                 if change.key == MIN_ISR && self.has_elr() {
                     self.clear_elr(topic);
+                    before.into_iter().for_each(|(topic, min_isr)| self.bump_epochs_if_above(topic, min_isr));
                 }
             }
         }

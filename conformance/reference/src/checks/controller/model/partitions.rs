@@ -104,8 +104,7 @@ impl Model {
             state.isr.retain(|id| Some(*id) != gone);
         }
         if self.has_elr() {
-            let min_isr =
-                self.setting(topic, MIN_ISR).and_then(|it| it.parse().ok()).unwrap_or(self.config.min_isr);
+            let min_isr = self.min_isr(topic);
             let is_small = state.isr.len() < min_isr.min(old.replicas.len());
             let had_all = |id: &NodeId| old.isr.contains(id) || old.elr.contains(id);
             let is_eligible =
@@ -178,6 +177,19 @@ impl Model {
             {
                 self.review(topic, index, Cause::Election(ElectionKind::Preferred), image);
             }
+        }
+    }
+
+    pub(super) fn min_isr(&self, topic: Uuid) -> usize {
+        self.setting(topic, MIN_ISR).and_then(|it| it.parse().ok()).unwrap_or(self.config.min_isr)
+    }
+
+    /// Bumps a topic's partition epochs if its min.insync.replicas has risen (`isr/elr/4`).
+    pub(super) fn bump_epochs_if_above(&mut self, topic: Uuid, min_isr: usize) {
+        if self.min_isr(topic) > min_isr
+            && let Some(topic) = self.topics.get_mut(&topic)
+        {
+            topic.partitions.values_mut().for_each(|it| it.state.partition_epoch += 1);
         }
     }
 

@@ -6,6 +6,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Decision;
+use super::partition_change::nothing;
+use crate::Uuid;
 use crate::controller::image::ConfigKey;
 use crate::controller::message::{ConfigChange, ConfigOperation, ConfigResource, ControllerError};
 use crate::controller::record::{ClearElrRecord, ConfigRecord};
@@ -128,11 +130,33 @@ impl Decision<'_> {
             let clears = record.key == MIN_ISR && self.has_elr();
             let of_topic = record.resource_type == ConfigKey::TOPIC;
             let topic = if of_topic { record.resource_name.clone() } else { String::new() };
+            let before = if clears { self.min_isrs(&topic) } else { Vec::new() };
             self.record(record);
             if clears {
                 self.record(ClearElrRecord { topic });
             }
+            for (topic, min_isr) in before {
+                if self.topic_rules(topic).min_isr > min_isr {
+                    self.bump_partition_epochs(topic);
+                }
+            }
         }
+    }
+
+    /// The min.insync.replicas of this topic or, if the name is empty, of each topic.
+    fn min_isrs(&self, name: &str) -> Vec<(Uuid, usize)> {
+        let all = || self.image.topics().keys().copied().collect();
+        let topics = self.image.topic_id(name).map_or_else(all, |topic| Vec::from([topic]));
+        topics.into_iter().map(|topic| (topic, self.topic_rules(topic).min_isr)).collect()
+    }
+
+    /// Keeps leaders from shrinking an ISR until they know the higher min.insync.replicas. They would go on
+    /// committing without a replica that has become eligible (`isr/elr/4`).
+    fn bump_partition_epochs(&mut self, topic: Uuid) {
+        let partitions = self.image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
+        let partitions = partitions.filter(|(_, partition)| partition.state.partition_epoch < i32::MAX);
+        let records: Vec<_> = partitions.map(|(index, _)| nothing(topic, *index)).collect();
+        records.into_iter().for_each(|record| self.record(record));
     }
 
     /// Validates a new topic's configuration and returns its records.
