@@ -13,12 +13,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use highwater_conformance_suite::counterexample;
 use highwater_model::catalogue;
 use highwater_model::check::{Checkpoints, Observer, Options, Peers, Verdict};
-use highwater_model::family::{self, Family, Planned, Report, Request, RunReport, RunScale, Searches};
+use highwater_model::family::{
+    self, Entry, Family, Planned, Report, Request, RunReport, RunScale, Searches, Switch,
+};
 use highwater_model::kraft::Kraft;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{Story, html, svg};
 
-use self::terminal::{format_run, summary};
+use self::terminal::{Detail, format_run, summary};
 use crate::arguments::{CheckArguments, Saving, SearchChoice};
 use crate::features::Feature;
 use crate::output::{self, Exit, Failure, Sink};
@@ -42,6 +44,8 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         let shown = Shown::new(format!("{} {}", search.model(), search.search()))
             .spilling(spill)
             .counting_states(arguments.count_states);
+        // The directory holds the checkpoints of one search.
+        let checkpoints = checkpoints.filter(|_| report.runs.is_empty());
         let run = if search.search() == SAFETY && (checkpoints.is_some() || spill.is_some()) {
             run_in(search.as_ref(), &options, &shown, None, checkpoints)?
         } else {
@@ -51,7 +55,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         let counted = shown.represented().map(|states| states.load(Relaxed));
         let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
         if !sinks.takes_stdout() {
-            output::print_styled(&format_run(&run, counted))?;
+            output::print_styled(&format_run(&run, counted, Detail::of(arguments)))?;
         }
         represented.push(counted);
         report.runs.push(run);
@@ -71,6 +75,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
             Err(because) => sink.leave(&because)?,
         }
     }
+    qualify(&report, &planned, &sinks)?;
     if !sinks.takes_stdout() {
         output::print(&summary(&report, planned.len()))?;
     }
@@ -79,6 +84,22 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         Verdict::Holds if !all_ran => Exit::Incomplete,
         verdict => verdict.into(),
     })
+}
+
+/// If a broken protocol holds, says where it does not (`check/vacuity/2`).
+fn qualify(report: &Report, planned: &[Box<dyn Planned>], sinks: &Sinks) -> Result<(), Failure> {
+    let holding = planned.iter().filter(|_| report.verdict() == Verdict::Holds);
+    let mut violations: Vec<&String> = holding.flat_map(|search| search.known_violations()).collect();
+    violations.dedup();
+    for violation in violations {
+        let note = format!("this does not show that the change is safe: {violation}");
+        if sinks.takes_stdout() {
+            output::say(&note);
+        } else {
+            output::print(&format!("{note}\n"))?;
+        }
+    }
+    Ok(())
 }
 
 /// The checkpoint settings. Creates the directory if needed.
@@ -105,6 +126,14 @@ fn spill(saving: &Saving) -> Result<Option<&Path>, Failure> {
     })
 }
 
+/// The named model, or all.
+fn models(arguments: &CheckArguments) -> Result<Vec<&'static dyn Entry>, Failure> {
+    Ok(match &arguments.model {
+        Some(name) => vec![family::find(name)?],
+        None => catalogue().to_vec(),
+    })
+}
+
 fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
     Ok(Request {
         scale: if arguments.deep { RunScale::Deep } else { RunScale::Default },
@@ -114,7 +143,7 @@ fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
             SearchChoice::Safety => Searches::Safety,
             SearchChoice::Liveness => Searches::Liveness,
         },
-        ..searching::request(&arguments.shape)?
+        ..searching::request(&arguments.shape, &models(arguments)?)?
     })
 }
 
@@ -137,16 +166,20 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
             "--scenario: counterexamples of {model} cannot be written as scenarios; only kraft is supported"
         )));
     }
-    match &arguments.model {
-        Some(name) => Ok(family::find(name)?.plan(&request)?),
-        None => {
-            let mut planned = Vec::new();
-            for entry in catalogue() {
-                planned.extend(entry.plan(&request)?);
-            }
-            Ok(planned)
+    let mut models = models(arguments)?;
+    if let (None, Switch::Flaw(id)) = (&arguments.model, &request.switch) {
+        models.retain(|model| searching::has_flaw(*model, id));
+        if models.is_empty() {
+            return Err(Failure::usage(format!(
+                "--flaw {id}: no model has this flaw; `highwater flaws` lists theirs, and specs/flaws/ also has those of the reference"
+            )));
         }
     }
+    let mut planned = Vec::new();
+    for model in models {
+        planned.extend(model.plan(&request)?);
+    }
+    Ok(planned)
 }
 
 fn run_one(search: &dyn Planned, options: &Options<'_>, shown: &Shown) -> RunReport {

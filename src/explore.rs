@@ -8,7 +8,7 @@ use crate::searching;
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, Failure> {
     let entry = family::find(&arguments.model)?;
-    let request = searching::request(&arguments.shape)?;
+    let request = searching::request(&arguments.shape, &[entry])?;
     // Stateright panics if it cannot bind. Try first, so that the error names the flag.
     std::net::TcpListener::bind(arguments.address).map_err(|error| {
         Failure::usage(format!(

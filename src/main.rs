@@ -44,6 +44,7 @@ mod service;
 mod simulate;
 #[cfg(feature = "suite")]
 mod targets;
+mod tickets;
 #[cfg(feature = "full")]
 mod tool;
 #[cfg(feature = "suite")]

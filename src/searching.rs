@@ -8,11 +8,11 @@ use std::thread;
 
 use bytesize::ByteSize;
 use highwater_model::check::Options;
-use highwater_model::family::{Request, Switch};
+use highwater_model::family::{Entry, Request, Switch};
 
 use crate::arguments::{Resources, Shape};
-use crate::input;
 use crate::output::Failure;
+use crate::{input, tickets};
 
 /// The minimum memory for a search. Not even small models fit in less.
 const MEMORY_MIN: ByteSize = ByteSize::mib(16);
@@ -83,9 +83,11 @@ fn memory_default() -> Option<u64> {
 }
 
 /// Builds a request for the model variant that the command line selects.
-pub(crate) fn request(shape: &Shape) -> Result<Request, Failure> {
+pub(crate) fn request(shape: &Shape, models: &[&dyn Entry]) -> Result<Request, Failure> {
     let switch = match (&shape.flaw, &shape.control) {
-        (Some(flaw), _) => Switch::Flaw(flaw.clone()),
+        (Some(flaw), _) => {
+            Switch::Flaw(tickets::flaw_id(flaw, &|id| models.iter().any(|model| has_flaw(*model, id)))?)
+        }
         (None, Some(control)) => Switch::Control(control.clone()),
         (None, None) if !shape.without.is_empty() => Switch::Without(shape.without.clone()),
         (None, None) => Switch::Nothing,
@@ -97,6 +99,11 @@ pub(crate) fn request(shape: &Shape) -> Result<Request, Failure> {
         from: shape.from.as_deref().map(read_state).transpose()?,
         ..Request::default()
     })
+}
+
+/// Whether the model has a flaw with this id or name.
+pub(crate) fn has_flaw(model: &dyn Entry, id: &str) -> bool {
+    model.card().flaws.iter().any(|flaw| flaw.id.eq_ignore_ascii_case(id) || flaw.name == id)
 }
 
 fn read_state(path: &Path) -> Result<String, Failure> {

@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::arguments::SimulateArguments;
 use crate::conformance::read;
 use crate::output::{self, Exit, Failure, Sink};
-use crate::{input, searching};
+use crate::{input, searching, tickets};
 
 /// The default number of seeds.
 const SEEDS: u64 = 100;
@@ -32,7 +32,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     if arguments.recovery_times {
         return measure_recovery(arguments);
     }
-    let options = scenario_options(arguments);
+    let options = scenario_options(arguments)?;
     if let Some(seed) = arguments.seed {
         let scenario = Scenario::from_seed(seed, &options);
         let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
@@ -121,14 +121,15 @@ fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn scenario_options(arguments: &SimulateArguments) -> ScenarioOptions {
-    ScenarioOptions {
+fn scenario_options(arguments: &SimulateArguments) -> Result<ScenarioOptions, Failure> {
+    let has = |id: &str| highwater_simulation::flaws().any(|(known, _)| known == id);
+    Ok(ScenarioOptions {
         nodes: arguments.nodes,
         steps: arguments.steps,
         time_us: arguments.time.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)),
         profile: arguments.profile,
-        flaw: arguments.flaw.clone(),
-    }
+        flaw: arguments.flaw.as_deref().map(|flaw| tickets::flaw_id(flaw, &has)).transpose()?,
+    })
 }
 
 /// Runs a scenario from a file.

@@ -94,5 +94,7 @@ pub(crate) fn open(arguments: &TargetArguments) -> Result<Target, Failure> {
             known.join(", --target ")
         )));
     };
-    registry.open(name, arguments.flaw.as_deref()).map_err(Failure::usage)
+    let has = |id: &str| registry.open(name, Some(id)).is_ok();
+    let flaw = arguments.flaw.as_deref().map(|flaw| crate::tickets::flaw_id(flaw, &has)).transpose()?;
+    registry.open(name, flaw.as_deref()).map_err(Failure::usage)
 }

@@ -4,6 +4,8 @@
 mod layers;
 #[path = "tidy/rules_index.rs"]
 mod rules_index;
+#[path = "tidy/tickets_index.rs"]
+mod tickets_index;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -220,7 +222,7 @@ fn clauses_defined_in_specs_are_used_by_a_rule_or_property() {
     let models: BTreeSet<&str> = catalogue().iter().map(|entry| entry.name()).collect();
     for (clause, line) in defined() {
         let of_a_model = clause.split('/').next().is_some_and(|family| models.contains(family));
-        let excused = line.contains("(not modelled)");
+        let excused = line.contains("(not modelled)") || line.contains("(not in this model)");
         assert!(
             !of_a_model || excused || used.contains(clause.as_str()),
             "specs: {clause} is used by no rule and no property; use it, drop it, or mark its line (not modelled)"

@@ -17,6 +17,7 @@ Examples:
   highwater check kraft --flaw A01                Raft's Figure 8, shortest form
   highwater check kraft --flaw A01 --svg f.svg    the same as a picture
   highwater check kraft --flaw A01 --scenario f.scenario   for `replay`, on any system
+  highwater check --flaw KAFKA-12619              a bug by its ticket
   highwater check isr --without partition-epoch   switch one rule off
   highwater check kraft --epochs 3 --json -       other bounds, as JSON
   highwater check kraft --property truncation-ahead   show how a state can be reached
@@ -41,10 +42,13 @@ pub(crate) struct CheckArguments {
     pub(crate) deep: bool,
     #[command(flatten)]
     pub(crate) resources: Resources,
+    /// List every property and the search's statistics, even if it holds
+    #[arg(long, short)]
+    pub(crate) verbose: bool,
     /// Switch symmetry reduction off
     #[arg(long)]
     pub(crate) no_symmetry: bool,
-    /// Also count the states that the visited orbits represent; takes longer
+    /// Also count the states that a search without symmetry would visit; takes longer
     #[arg(long, conflicts_with_all = ["no_symmetry", "resume", "processes", "hosts"])]
     pub(crate) count_states: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -77,10 +81,10 @@ pub(crate) struct Shape {
     /// Use a coarser model of the same protocol (`highwater models MODEL` lists them)
     #[arg(long = "granularity", visible_alias = "grain", value_name = "NAME", requires = "model")]
     pub(crate) granularity: Option<String>,
-    /// Switch a historic bug on
-    #[arg(long, value_name = "ID", requires = "model", conflicts_with_all = ["without", "control"])]
+    /// Switch a historic bug on, by id (A02), ticket (KAFKA-12619) or KIP
+    #[arg(long, value_name = "ID", conflicts_with_all = ["without", "control"])]
     pub(crate) flaw: Option<String>,
-    /// Switch a rule of the protocol off; may be repeated
+    /// Switch a rule of the protocol off; may be repeated. Unless you give bounds, uses ones at which it matters
     #[arg(long, value_name = "RULE", requires = "model", conflicts_with = "control")]
     pub(crate) without: Vec<String>,
     /// Switch on a harmless change that looks like a bug

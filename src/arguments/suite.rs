@@ -48,7 +48,7 @@ pub(crate) struct SimulateArguments {
     /// The mix of faults; by default the seed decides
     #[arg(long, value_parser = profiles())]
     pub(crate) profile: Option<Profile>,
-    /// Switch a historic bug on; only in a build with the feature `flaws`
+    /// Switch a historic bug on, by id, ticket or KIP; only in a build with the feature `flaws`
     #[arg(long, value_name = "ID")]
     pub(crate) flaw: Option<String>,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -261,7 +261,7 @@ pub(crate) struct TargetArguments {
     /// The target
     #[arg(long, value_name = "TARGET", help = target_help())]
     pub(crate) target: Option<String>,
-    /// Switch a historic bug on in the target: model, or reference in a build with --features flaws
+    /// Switch a historic bug on, by id, ticket or KIP, in the target: model, or reference in a build with --features flaws
     #[arg(long, value_name = "ID", requires = "target")]
     pub(crate) flaw: Option<String>,
     /// The seed for all random choices

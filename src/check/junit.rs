@@ -11,9 +11,14 @@ use crate::output::Failure;
 /// incomplete search left undecided.
 pub(super) fn render(report: &Report, planned: usize) -> Result<String, Failure> {
     let mut document = Document::new("highwater check");
-    for run in &report.runs {
+    for (index, run) in report.runs.iter().enumerate() {
         let reason = run.cut.map_or("the search ended before deciding it", cut_reason);
-        document.add_test_suite(junit::suite(run, reason, run.counterexample.as_slice()));
+        // CI servers merge test cases that have the same names.
+        let mut run = run.clone();
+        if report.runs[..index].iter().any(|first| first.model == run.model && first.search == run.search) {
+            run.search.push_str("-2");
+        }
+        document.add_test_suite(junit::suite(&run, reason, run.counterexample.as_slice()));
     }
     if report.runs.len() < planned {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);

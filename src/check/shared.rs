@@ -4,8 +4,8 @@ use bytesize::ByteSize;
 use highwater_model::check::{Options, Peers};
 use highwater_model::family::{Planned, Report};
 
-use super::terminal::{format_run, summary};
-use super::{SAFETY, Sinks, checkpoints, run_in, spill};
+use super::terminal::{Detail, format_run, summary};
+use super::{SAFETY, Sinks, checkpoints, qualify, run_in, spill};
 use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};
 use crate::processes::ProcessGroup;
@@ -51,7 +51,10 @@ pub(super) fn run(
     }
     let report = Report { runs: vec![run?] };
     if !sinks.takes_stdout() {
-        output::print_styled(&format_run(&report.runs[0], None))?;
+        output::print_styled(&format_run(&report.runs[0], None, Detail::of(arguments)))?;
+    }
+    qualify(&report, planned, &sinks)?;
+    if !sinks.takes_stdout() {
         output::print(&summary(&report, 1))?;
     }
     sinks.write(&report, &[], 1)?;
@@ -59,7 +62,12 @@ pub(super) fn run(
     if let Some(lost) = flow.lost() {
         output::complain(&lost.to_string());
     }
-    if planned.len() > 1 {
+    if planned.iter().filter(|search| search.search() == SAFETY).count() > 1 {
+        output::say(
+            "only the first safety search was run; add --records 1 for a search that appends records",
+        );
+    }
+    if planned.iter().any(|search| search.search() != SAFETY) {
         output::say(&format!(
             "liveness was not checked, since it needs a single process; run highwater check {} --search liveness",
             search.model()

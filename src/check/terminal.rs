@@ -9,32 +9,68 @@ use highwater_model::family::{PropertyReport, Report, RunReport};
 use highwater_model::trace::text;
 use indicatif::HumanCount;
 
+use crate::arguments::CheckArguments;
 use crate::output;
 
+/// How much is printed about a search that holds. Any other is printed in full.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// One line.
+    Line,
+    /// Also what the search never reached, since the user's bounds or start may be too narrow.
+    Unreached,
+    /// Statistics, and every property.
+    Full,
+}
+
+impl Detail {
+    pub(super) fn of(arguments: &CheckArguments) -> Self {
+        let shape = &arguments.shape;
+        if arguments.verbose || arguments.count_states || arguments.property.is_some() {
+            Self::Full
+        } else if !shape.bounds.given.is_empty()
+            || shape.from.is_some()
+            || shape.control.is_some()
+            || !shape.without.is_empty()
+        {
+            Self::Unreached
+        } else {
+            Self::Line
+        }
+    }
+}
+
 /// Formats one run for the terminal.
-pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
-    let mut text = String::new();
+pub(super) fn format_run(run: &RunReport, represented: Option<u64>, detail: Detail) -> String {
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
     let granularity =
         if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
-    let _ = writeln!(
-        text,
-        "{:<14} {:<9} {}{switched}{granularity}",
-        run.model,
-        run.search,
-        match run.verdict {
-            Verdict::Holds => "holds",
-            Verdict::Violated => "VIOLATED",
-            Verdict::Incomplete => "INCOMPLETE",
-        }
-    );
-    let bounds = run.bounds.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
-    let _ = writeln!(text, "  {}", bounds.join(" "));
-    let _ = writeln!(
-        text,
-        "  {} {} of {} generated, depth {}, {:.1} s, {}, chance of a collision {:.0e}",
+    let verdict = match run.verdict {
+        Verdict::Holds => "holds",
+        Verdict::Violated => "VIOLATED",
+        Verdict::Incomplete => "INCOMPLETE",
+    };
+    let heading = format!("{:<14} {:<9} {verdict}{switched}{granularity}", run.model, run.search);
+    let is_full = detail == Detail::Full || run.verdict != Verdict::Holds;
+    let bounds = run.bounds.iter().filter(|(_, value)| is_full || **value != 0);
+    let bounds = bounds.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ");
+    let unreached = if detail == Detail::Line { String::new() } else { unreached(run) };
+    if !is_full {
+        let states = HumanCount(run.unique).to_string();
+        return format!("{heading} {states:>11} states {:>5.1} s  {bounds}\n{unreached}", run.seconds);
+    }
+    let story = run.counterexample.as_ref();
+    let story =
+        story.map_or(String::new(), |story| format!("\n{}", text::render(story, &output::text_style())));
+    format!("{heading}\n  {bounds}\n{}{}{unreached}{story}\n", statistics(run, represented), properties(run))
+}
+
+/// How far the search came.
+fn statistics(run: &RunReport, represented: Option<u64>) -> String {
+    let mut text = format!(
+        "  {} distinct states{}, {} generated, depth {}, {:.1} s, {}, chance of a hash collision {:.0e}\n",
         HumanCount(run.unique),
-        if run.symmetry { "orbits of states" } else { "states" },
+        if run.symmetry { " (with symmetry)" } else { "" },
         HumanCount(run.generated),
         run.depth,
         run.seconds,
@@ -42,7 +78,7 @@ pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
         run.collision_probability,
     );
     if let Some(states) = represented {
-        let _ = writeln!(text, "  the visited orbits represent {} states", HumanCount(states));
+        let _ = writeln!(text, "  {} states without symmetry", HumanCount(states));
     }
     if let Some(cut) = run.cut {
         let _ = writeln!(text, "  {}", cut_reason(cut));
@@ -50,6 +86,12 @@ pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
     if let Some(level) = run.checkpoint {
         let _ = writeln!(text, "  add --resume to the same command to continue after level {level}");
     }
+    text
+}
+
+/// The verdict on each property.
+fn properties(run: &RunReport) -> String {
+    let mut text = String::new();
     let undecided = |property: &&PropertyReport| property.verdict == PropertyVerdict::Unknown;
     for property in run.properties.iter().filter(|property| !undecided(property)) {
         let (mark, steps) = match (property.verdict, property.kind.as_str()) {
@@ -60,13 +102,23 @@ pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
                 ("✗ BROKEN", property.steps.map_or(String::new(), |steps| format!("  after {steps} steps")))
             }
         };
-        let _ = writeln!(text, "  {mark} {:<34} {}{steps}", property.name, property.clause);
+        let _ = writeln!(text, "  {mark} {:<34} {}{steps}", label(property), property.clause);
     }
-    let unknown: Vec<&str> =
-        run.properties.iter().filter(undecided).map(|property| property.name.as_str()).collect();
+    let unknown: Vec<&str> = run.properties.iter().filter(undecided).map(label).collect();
     if !unknown.is_empty() {
         let _ = writeln!(text, "  ? unknown {}: the search ended before deciding", unknown.join(", "));
     }
+    text
+}
+
+/// A property's name, as what should hold.
+fn label(property: &PropertyReport) -> &str {
+    if property.name == DEADLOCK { "no deadlock" } else { &property.name }
+}
+
+/// The witnesses and actions that a complete search did not reach.
+fn unreached(run: &RunReport) -> String {
+    let mut text = String::new();
     let left_out = witnesses_left_out(run);
     if !left_out.is_empty() {
         let _ = writeln!(text, "  witnesses left out at these bounds: {}", left_out.join(", "));
@@ -76,11 +128,6 @@ pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
     if !never.is_empty() && run.verdict == Verdict::Holds {
         let _ = writeln!(text, "  never fired at these bounds: {}", never.join(", "));
     }
-    if let Some(story) = &run.counterexample {
-        text.push('\n');
-        text.push_str(&text::render(story, &output::text_style()));
-    }
-    text.push('\n');
     text
 }
 

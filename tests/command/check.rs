@@ -46,7 +46,7 @@ fn unknown_rule_and_property_and_granularity_are_refused_with_nearest() {
 fn contradictory_switches_are_refused() {
     prints(2, "check kraft --flaw A01 --without commit-gate", &["--flaw", "--without"]);
     prints(2, "check kraft --without commit-gate --without commit-gate", &["commit-gate", "twice"]);
-    ends(2, &["check", "--flaw", "A01"]);
+    ends(2, &["check", "--without", "commit-gate"]);
     ends(2, &["check", "--svg", "x.svg"]);
 }
 
@@ -101,7 +101,7 @@ fn search_out_of_memory_is_incomplete_and_never_a_pass() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_search_that_spills_finishes_in_memory_that_is_too_small() {
     let directory = scratch("spill");
-    let search = ["check", "kraft-voters", "--search", "safety", "--memory", "16MiB"];
+    let search = ["check", "kraft-voters", "--records", "0", "--memory", "16MiB"];
     contains(&ends(3, &search), &["out of memory", "--spill"]);
     contains(&ends(0, &[&search[..], &["--spill", utf8(&directory)]].concat()), &["1,334,713"]);
     assert_eq!(std::fs::read_dir(&directory).expect("the directory").count(), 0);
@@ -213,5 +213,33 @@ fn slow_orbits_represent_the_states_in_other_models_and_with_four_nodes() {
 #[test]
 fn orbits_represent_the_states_of_the_search_without_symmetry() {
     orbits_represent_all_states(&["kraft", "--epochs=2", "--records=1", "--messages=1"]);
-    prints(0, "check kraft --search=safety --epochs=1 --count-states", &["the visited orbits represent"]);
+    prints(0, "check kraft --search=safety --epochs=1 --count-states", &["states without symmetry"]);
+}
+
+#[test]
+fn search_that_holds_takes_one_line_unless_details_are_requested() {
+    let output = command(&["check", "isr", "--search", "liveness"]).output().expect("the command runs");
+    let brief = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(brief.lines().count(), 2, "{brief}");
+    contains(&brief, &["holds", "132,029 states", "nodes=2", "1 hold"]);
+    prints(
+        0,
+        "check kraft --epochs 1 --search safety --verbose",
+        &["distinct states", "✓ holds  no deadlock"],
+    );
+}
+
+#[test]
+fn flaw_is_found_by_its_ticket() {
+    prints(1, "check --flaw KAFKA-12619", &["(flaw A02 ", "1 violated"]);
+    prints(1, "check kraft-voters --flaw raft-rs#57", &["(flaw F14 "]);
+    // E02 of kraft has the same source.
+    prints(1, "check kraft-voters --flaw kafka-16530", &["(flaw F09 "]);
+    // Its page has "ZOOKEEPER-1154, 1156".
+    prints(2, "check kraft --flaw ZOOKEEPER-1156", &["C08", "belongs to zab"]);
+    prints(2, "check isr --flaw KIP-903", &["B17 (", "E29 (", "give one"]);
+    prints(2, "check --flaw KAFKA-1261", &["no model has this flaw"]);
+    prints(1, "conformance --target model --flaw logcabin#44 KH-01", &["--flaw A01"]);
+    prints(2, "simulate --flaw KIP-966", &["B20 (", "E20 (", "give one"]);
+    prints(0, "simulate --flaw KIP-279 --seed 1 --steps 1", &["seed 1 holds"]);
 }

@@ -4,9 +4,9 @@ use std::fs;
 
 use highwater_model::catalogue;
 use highwater_model::check::{Options, Verdict};
-use highwater_model::family::{Request, RunScale, Searches};
+use highwater_model::family::{Request, RunScale, Searches, Switch};
 
-use crate::support::{contains, ends, scratch, utf8};
+use crate::support::{contains, ends, prints, scratch, utf8};
 
 #[test]
 fn a_trace_without_events_is_incomplete() {
@@ -54,6 +54,70 @@ fn no_model_is_violated_with_one_bound_at_its_minimum() {
             searched += 1;
         }
         assert!(searched > 2, "{}", entry.name());
+    }
+}
+
+#[test]
+fn every_rule_that_is_switched_off_gets_the_search_of_one_of_its_flaws() {
+    for entry in catalogue() {
+        let search = |switch| {
+            let planned = entry.plan(&Request { switch, ..Request::default() }).unwrap();
+            let violation = planned[0].known_violations().concat();
+            (planned.len(), violation.split_once("violates").map(|(_, place)| place.to_owned()))
+        };
+        let card = entry.card();
+        for rule in card.rules.iter().map(|rule| rule.name) {
+            let without = search(Switch::Without(vec![rule.into()]));
+            let mut flaws = card.flaws.iter().filter(|flaw| flaw.rule == rule);
+            let found = flaws.any(|flaw| search(Switch::Flaw(flaw.id.into())) == without);
+            assert!(found && without.1.is_some(), "{} --without {rule}: {without:?}", card.name);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_every_rule_that_is_switched_off_gives_the_announced_counterexample() {
+    for entry in catalogue() {
+        for rule in entry.card().rules {
+            let what = format!("{} --without {}", entry.name(), rule.name);
+            let switch = Switch::Without(vec![rule.name.into()]);
+            let planned = entry.plan(&Request { switch, ..Request::default() }).unwrap();
+            assert_eq!(planned.len(), 1, "{what}");
+            let run = planned[0].run(&Options::default());
+            assert_eq!(run.verdict, Verdict::Violated, "{what}");
+            let announced = format!("{what}` violates {},", run.counterexample.expect(&what).claim);
+            contains(&planned[0].known_violations().concat(), &[&announced]);
+        }
+    }
+}
+
+#[test]
+fn rules_that_need_other_bounds_than_the_default_are_violated() {
+    for rules in ["own-epoch-commit", "catch-up", "install-discards-log", "catch-up --without pre-vote"] {
+        prints(1, &format!("check kraft-voters --without {rules}"), &["BROKEN"]);
+    }
+}
+
+#[test]
+fn broken_protocol_that_holds_at_the_users_bounds_says_where_it_fails() {
+    for switch in ["--without own-epoch-commit", "--flaw F01"] {
+        let note =
+            format!("{switch}` violates leader-completeness, in the safety search at nodes=4 voters=4");
+        for format in ["", " --json"] {
+            prints(0, &format!("check kraft-voters {switch} --epochs 1 --changes 1{format}"), &[&note]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_default_check_of_voter_changes_appends_records() {
+    for model in ["kraft-voters", "raft-members"] {
+        let planned = highwater_model::family::find(model).unwrap().plan(&Request::default()).unwrap();
+        let run = planned.last().unwrap().run(&Options::default());
+        assert_eq!(run.verdict, Verdict::Holds);
+        assert!(run.actions.iter().any(|action| action.name == "append" && action.fired > 0), "{model}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! All models, by name.
 
-use super::entry::{Entry, Of};
+use super::entry::{Entry, Of, SecondSearch};
 use super::request::{Usage, find_named};
 use crate::isr::Isr;
 use crate::kraft::Kraft;
@@ -11,6 +11,10 @@ use crate::zab::Zab;
 use crate::zk_controller::ZkController;
 use crate::zk_election::ZkElection;
 
+/// A client's record beside two voter changes takes ten times the states, so only `--deep` has both in one search.
+const RECORDS: SecondSearch =
+    SecondSearch { default: &[("records", 1), ("changes", 1)], deep: &[("records", 1)] };
+
 static CATALOGUE: [&dyn Entry; 8] = [
     &Of::<Zab>::NEW,
     &Of::<ZkElection>::NEW,
@@ -18,8 +22,8 @@ static CATALOGUE: [&dyn Entry; 8] = [
     &Of::<Isr>::NEW,
     &Of::<Kraft>::NEW,
     &Of::<Raft>::NEW,
-    &Of::<KraftVoters>::NEW,
-    &Of::<RaftMembers>::NEW,
+    &Of::<KraftVoters>::with(RECORDS),
+    &Of::<RaftMembers>::with(RECORDS),
 ];
 
 /// Every model, in the order of Kafka's history.

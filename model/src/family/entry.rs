@@ -7,7 +7,7 @@ use highwater_protocols::compiled::Compiled;
 use serde_json::{Map, Value};
 
 use super::matrix::{self, ControlReport, FlawReport};
-use super::request::{Request, Resolved, Searches, Switch, Usage, find_named, resolve};
+use super::request::{Request, Resolved, RunScale, Searches, Switch, Usage, find_named, resolve};
 use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
     self, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, SearchParameters,
@@ -37,6 +37,11 @@ pub trait Planned {
     fn model(&self) -> &'static str;
     /// `safety` or `liveness`.
     fn search(&self) -> &'static str;
+    /// For its flaw, or each rule that it switches off: a sentence that says where a property is known to be violated.
+    /// Show them if the search holds.
+    fn known_violations(&self) -> &[String] {
+        &[]
+    }
     /// Runs it. The plan sets [`Options::stop`] and [`Options::witness`]; the caller sets the rest.
     fn run(&self, options: &Options<'_>) -> RunReport;
     /// What must match in all processes of the search, and in a checkpoint that it resumes.
@@ -135,10 +140,41 @@ pub struct FlawCard {
 }
 
 /// A family as an entry of the catalogue.
-pub(super) struct Of<F>(PhantomData<fn() -> F>);
+pub(super) struct Of<F> {
+    second_search: Option<SecondSearch>,
+    family: PhantomData<fn() -> F>,
+}
+
+/// A safety search that covers what a model's preset bounds leave out, as changes to its default bounds.
+#[derive(Clone, Copy)]
+pub(super) struct SecondSearch {
+    pub(super) default: &'static [(&'static str, i64)],
+    pub(super) deep: &'static [(&'static str, i64)],
+}
+
+impl SecondSearch {
+    /// Its request, if `first` asks for the safety of the correct protocol at preset bounds.
+    fn after(self, first: &Request) -> Option<Request> {
+        let Request { switch: Switch::Nothing, grain: None, from: None, claim: None, .. } = first else {
+            return None;
+        };
+        let bounds = match first.scale {
+            _ if !first.bounds.is_empty() || first.searches == Searches::Liveness => return None,
+            RunScale::Test => return None,
+            RunScale::Default => self.default,
+            RunScale::Deep => self.deep,
+        };
+        let bounds = bounds.iter().map(|&(name, value)| (name.to_owned(), value)).collect();
+        Some(Request { bounds, searches: Searches::Safety, ..Request::default() })
+    }
+}
 
 impl<F> Of<F> {
-    pub(super) const NEW: Self = Self(PhantomData);
+    pub(super) const NEW: Self = Self { second_search: None, family: PhantomData };
+
+    pub(super) const fn with(second_search: SecondSearch) -> Self {
+        Self { second_search: Some(second_search), family: PhantomData }
+    }
 }
 
 impl<F: Compiled> Entry for Of<F> {
@@ -166,9 +202,13 @@ impl<F: Compiled> Entry for Of<F> {
                 goal,
                 owes_witnesses: !resolved.has_own_bounds
                     && request.from.is_none()
-                    && !matches!(request.switch, Switch::Control(_)),
+                    && !matches!(request.switch, Switch::Control(_) | Switch::Without(_)),
                 command: command_line::<F>(request),
+                known_violations: known_violations::<F>(&request.switch)?,
             }));
+        }
+        if let Some(second) = self.second_search.and_then(|second| second.after(request)) {
+            planned.extend(self.plan(&second)?);
         }
         Ok(planned)
     }
@@ -275,8 +315,7 @@ struct Goal {
 
 fn goal<F: Family>(request: &Request, resolved: &Resolved<F>) -> Result<Option<Goal>, Usage> {
     let properties = all_properties::<F>();
-    let of_flaw = resolved.flaw.and_then(|flaw| flaw.breaks.first()).map(|broken| broken.claim);
-    let Some(named) = request.claim.as_deref().or(of_flaw) else { return Ok(None) };
+    let Some(named) = request.claim.as_deref().or(resolved.breaks) else { return Ok(None) };
     if named == DEADLOCK {
         return Ok(Some(Goal { property: DEADLOCK, search: SearchKind::Safety }));
     }
@@ -327,6 +366,31 @@ fn wanted_searches<F: Family>(request: &Request, goal: Option<Goal>) -> Result<V
     }
 }
 
+/// See [`Planned::known_violations`].
+fn known_violations<F: Family>(switch: &Switch) -> Result<Vec<String>, Usage> {
+    let switches = match switch {
+        Switch::Nothing | Switch::Control(_) => Vec::new(),
+        Switch::Flaw(_) => vec![switch.clone()],
+        Switch::Without(rules) => rules.iter().map(|rule| Switch::Without(vec![rule.clone()])).collect(),
+    };
+    let mut sentences = Vec::new();
+    for switch in switches {
+        let request = Request { switch, ..Request::default() };
+        let resolved = resolve::<F>(&request)?;
+        let Some(goal) = goal::<F>(&request, &resolved)? else { continue };
+        let bounds = if goal.search == SearchKind::Safety { resolved.safety } else { resolved.liveness };
+        let bounds = F::bound_table().iter().map(|bound| format!("{}={}", bound.name, (bound.get)(&bounds)));
+        sentences.push(format!(
+            "`{}` violates {}, in the {} search at {}",
+            command_line::<F>(&request),
+            goal.property,
+            goal.search.name(),
+            bounds.collect::<Vec<_>>().join(" ")
+        ));
+    }
+    Ok(sentences)
+}
+
 fn seeded<F: Family>(model: F, from: Option<&str>) -> Result<F, Usage> {
     let Some(text) = from else { return Ok(model) };
     let readable = serde_json::from_str(text).map_err(|error| error.to_string());
@@ -344,6 +408,15 @@ fn command_line<F: Family>(request: &Request) -> String {
         Switch::Flaw(id) => words.push(format!("--flaw {}", id.to_uppercase())),
         Switch::Without(names) => words.extend(names.iter().map(|name| format!("--without {name}"))),
         Switch::Control(name) => words.push(format!("--control {name}")),
+    }
+    // These two decide which bounds apply.
+    if request.scale == RunScale::Deep {
+        words.push("--deep".to_owned());
+    }
+    match request.searches {
+        Searches::Both => {}
+        Searches::Safety => words.push("--search safety".to_owned()),
+        Searches::Liveness => words.push("--search liveness".to_owned()),
     }
     if let Some(property) = &request.claim {
         words.push(format!("--property {property}"));
@@ -366,9 +439,10 @@ struct Run<F> {
     switched: Option<String>,
     goal: Option<Goal>,
     /// Whether every witness must be reached. Preset bounds guarantee that, but other bounds, a custom start
-    /// or a control may not.
+    /// or other rules may not.
     owes_witnesses: bool,
     command: String,
+    known_violations: Vec<String>,
 }
 
 impl<F: Compiled> Planned for Run<F> {
@@ -378,6 +452,10 @@ impl<F: Compiled> Planned for Run<F> {
 
     fn search(&self) -> &'static str {
         self.kind.name()
+    }
+
+    fn known_violations(&self) -> &[String] {
+        &self.known_violations
     }
 
     fn run(&self, options: &Options<'_>) -> RunReport {

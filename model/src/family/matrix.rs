@@ -106,7 +106,7 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
     Ok(report)
 }
 
-fn liveness_properties<F: Family>() -> Vec<&'static str> {
+pub(super) fn liveness_properties<F: Family>() -> Vec<&'static str> {
     all_properties::<F>()
         .iter()
         .filter(|property| property.kind.is_live())

@@ -1,5 +1,6 @@
 //! A user's request for a model, and how it resolves to a model, bounds and rules, or to an error.
 
+use super::matrix::liveness_properties;
 use super::{Bound, Family, Flaw, Granularity, Scale};
 
 /// A request to run one model.
@@ -73,7 +74,10 @@ impl std::error::Error for Usage {}
 
 /// A request resolved against a family.
 pub(super) struct Resolved<F: Family> {
+    /// The requested flaw, or the one that lends its bounds to a rule that is switched off.
     pub(super) flaw: Option<&'static Flaw<F::Bounds, F::Rules>>,
+    /// The property that this flaw is expected to violate.
+    pub(super) breaks: Option<&'static str>,
     pub(super) switched: Option<String>,
     pub(super) rules: F::Rules,
     pub(super) granularity: &'static str,
@@ -90,7 +94,7 @@ pub(super) const FINE: &str = "fine";
 
 pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage> {
     let mut rules = F::Rules::default();
-    let (mut flaw, mut control, mut switched) = (None, None, None);
+    let (mut flaw, mut control, mut switched, mut breaks) = (None, None, None, None);
     match &request.switch {
         Switch::Nothing => {}
         Switch::Flaw(id) => {
@@ -98,6 +102,7 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
             (found.change)(&mut rules);
             switched = Some(format!("flaw {} {}", found.id, found.name));
             flaw = Some(found);
+            breaks = found.breaks.first().map(|broken| broken.claim);
         }
         Switch::Without(names) => {
             let mut off: Vec<&str> = Vec::new();
@@ -111,6 +116,9 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
                 off.push(rule.name);
             }
             switched = Some(format!("without {}", off.join(", ")));
+            if request.scale == RunScale::Default && request.bounds.is_empty() && request.from.is_none() {
+                (flaw, breaks) = off.iter().find_map(|rule| violation_without::<F>(rule, request)).unzip();
+            }
         }
         Switch::Control(name) => {
             let complaint = format!("{} has no control {name}", F::NAME);
@@ -122,11 +130,11 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
     }
     let granularity_name = request.grain.as_deref().or(flaw.and_then(|flaw| flaw.grain));
     let granularity = granularity_name.map(find_granularity::<F>).transpose()?.flatten();
-    let base = match (request.scale, &request.switch) {
-        (RunScale::Test, _) => Scale::Test,
-        (RunScale::Deep, _) => Scale::Deep,
-        (RunScale::Default, Switch::Flaw(_) | Switch::Control(_)) => Scale::Flaw,
-        (RunScale::Default, _) => Scale::Default,
+    let base = match request.scale {
+        RunScale::Test => Scale::Test,
+        RunScale::Deep => Scale::Deep,
+        RunScale::Default if flaw.is_some() || control.is_some() => Scale::Flaw,
+        RunScale::Default => Scale::Default,
     };
     let at = |scale: Scale| {
         let mut bounds = match granularity {
@@ -151,6 +159,7 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
     F::admit(named, &rules).map_err(Usage)?;
     Ok(Resolved {
         flaw,
+        breaks,
         switched,
         rules,
         granularity: granularity.map_or(FINE, |granularity| granularity.name),
@@ -158,6 +167,31 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
         safety,
         liveness,
     })
+}
+
+/// A flaw, and a property that it violates.
+type Violation<F> = (&'static Flaw<<F as Family>::Bounds, <F as Family>::Rules>, &'static str);
+
+/// The first violation that the request would report, among the flaws of this rule (`check/vacuity/2`).
+/// Those that switch it off come before those that only weaken it.
+fn violation_without<F: Family>(rule: &str, request: &Request) -> Option<Violation<F>> {
+    let changed = |change: fn(&mut F::Rules)| {
+        let mut rules = F::Rules::default();
+        change(&mut rules);
+        rules
+    };
+    let without = changed(F::rules().iter().find(|known| known.name == rule)?.off);
+    let live = liveness_properties::<F>();
+    let is_requested = |property: &str| match (&request.claim, request.searches) {
+        (Some(named), _) => named == property,
+        (None, Searches::Both) => true,
+        (None, searches) => live.contains(&property) == (searches == Searches::Liveness),
+    };
+    let mut flaws: Vec<_> = F::flaws().iter().filter(|flaw| flaw.rule == rule).collect();
+    flaws.sort_by_key(|flaw| changed(flaw.change) != without);
+    let mut violations =
+        flaws.into_iter().flat_map(|flaw| flaw.breaks.iter().map(move |broken| (flaw, broken.claim)));
+    violations.find(|(_, property)| is_requested(property))
 }
 
 fn apply_bounds<F: Family>(bounds: &mut F::Bounds, named: &[(String, i64)]) -> Result<(), Usage> {
