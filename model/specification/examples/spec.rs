@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
+use highwater_specification::zookeeper;
 
 /// Checks and proves the specifications of Kafka's elections
 #[derive(Parser)]
@@ -15,6 +16,10 @@ enum Command {
     Isr(highwater_specification::isr::command::Options),
     /// A compacted partition: a deleted key that returns
     Compaction(highwater_specification::compaction::command::Options),
+    /// Kafka's controller on ZooKeeper
+    Zookeeper(zookeeper::Options),
+    /// The election by ephemeral sequential znodes
+    ZookeeperRecipe(zookeeper::recipe::Options),
 }
 
 fn main() -> std::io::Result<ExitCode> {
@@ -22,6 +27,8 @@ fn main() -> std::io::Result<ExitCode> {
         Command::Kraft(options) => options.run().unwrap_or_else(|error| error.exit()),
         Command::Isr(options) => options.run().unwrap_or_else(|error| error.exit()),
         Command::Compaction(options) => options.run(),
+        Command::Zookeeper(options) => options.run(),
+        Command::ZookeeperRecipe(options) => options.run(),
     };
     std::io::stdout().write_all(report.as_bytes())?;
     Ok(code)

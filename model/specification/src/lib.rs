@@ -6,3 +6,4 @@ pub mod compaction;
 pub mod isr;
 pub mod kraft;
 mod walk;
+pub mod zookeeper;
