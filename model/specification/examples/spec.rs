@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
-use highwater_specification::zookeeper;
+use highwater_specification::{proof, zookeeper};
 
 /// Checks and proves the specifications of Kafka's elections
 #[derive(Parser)]
@@ -20,6 +20,8 @@ enum Command {
     Zookeeper(zookeeper::Options),
     /// The election by ephemeral sequential znodes
     ZookeeperRecipe(zookeeper::recipe::Options),
+    /// Prove safety for any number of nodes, epochs and records, with z3
+    Prove(proof::Options),
 }
 
 fn main() -> std::io::Result<ExitCode> {
@@ -29,6 +31,7 @@ fn main() -> std::io::Result<ExitCode> {
         Command::Compaction(options) => options.run(),
         Command::Zookeeper(options) => options.run(),
         Command::ZookeeperRecipe(options) => options.run(),
+        Command::Prove(options) => options.run(),
     };
     std::io::stdout().write_all(report.as_bytes())?;
     Ok(code)

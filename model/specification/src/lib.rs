@@ -5,5 +5,8 @@ pub mod check;
 pub mod compaction;
 pub mod isr;
 pub mod kraft;
-mod walk;
+#[doc(hidden)]
+pub mod proof;
+#[doc(hidden)]
+pub mod walk;
 pub mod zookeeper;

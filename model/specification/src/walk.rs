@@ -12,13 +12,13 @@ use crate::check::{INCOMPLETE, Specification, VIOLATED};
 const STEPS_MAX: usize = 300;
 
 /// An initial state, and each action with the state after it.
-pub(crate) struct Walk<M: Model> {
-    pub(crate) start: M::State,
-    pub(crate) steps: Vec<(M::Action, M::State)>,
+pub struct Walk<M: Model> {
+    pub start: M::State,
+    pub steps: Vec<(M::Action, M::State)>,
 }
 
 /// Each walk draws its own weight for each kind of action. With equal weights, faults would use the bounds up before anything commits.
-pub(crate) fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
+pub fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
     let mut rng = Rng::with_seed(seed);
     let start = rng.choice(model.init_states()).expect("a specification has an initial state");
     let (mut steps, mut weights): (Vec<(M::Action, M::State)>, _) = (Vec::new(), HashMap::new());
