@@ -84,7 +84,7 @@ impl Flaw {
         ("A17", UnverifiedHighWatermark, "follower-high-watermark", PLAIN),
         ("A20", NoFlushBeforeFetch, "follower-flush", Bounds { restarts: true, late_flushes: true, ..PLAIN }),
         ("A23", RestartAsLeader, "restart-role", Bounds { epochs: 1, records: 2, restarts: true, late_flushes: true, ..PLAIN }),
-        ("A24", RestartWithoutVote, "restart-role", Bounds { epochs: 1, restarts: true, ..PLAIN }),
+        ("A24", RestartWithoutVote, "restart-role", Bounds { epochs: 1, restarts: true, late_flushes: true, ..PLAIN }),
         ("A30", BlankVoter, "identity", Bounds { wipes: 1, ..PLAIN }),
         ("E01", NoLeaderChangeRecord, "leader-change", Bounds { records: 1, ..PLAIN }),
         ("E02", HighWatermarkFollowsCount, "high-watermark-max", Bounds { epochs: 1, records: 1, messages: 2, ..PLAIN }),

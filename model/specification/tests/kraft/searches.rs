@@ -31,11 +31,10 @@ fn symmetry_loses_no_state() {
     }
 }
 
-/// F01's bounds take too long to search. The tie to `kraft-voters` replays its counterexample within them.
 #[test]
-#[ignore = "a minute: .ci/specifications"]
+#[ignore = "two minutes: .ci/specifications"]
 fn full_every_flaw_shows_at_its_own_bounds() {
-    for &(id, flaw, _, bounds) in Flaw::ALL.iter().filter(|row| row.0 != "F01") {
+    for &(id, flaw, _, bounds) in Flaw::ALL {
         let mut model = Kraft::new(bounds);
         model.flaw = Some(flaw);
         assert_ne!(violations(model), [""; 0], "{id}");
