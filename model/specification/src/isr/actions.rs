@@ -7,6 +7,7 @@ use stateright::{Model, Property};
 
 use super::{
     Bounds, Broker, BrokerId, Controller, History, Isr, Message, Offset, Role, Rule, State, story, symmetry,
+    weights,
 };
 use crate::check::Specification;
 
@@ -220,7 +221,7 @@ impl Specification for Isr {
         story::redraw(start, steps, story);
     }
 
-    fn node_of(&self, action: &Action) -> Option<usize> {
-        story::actor(action)
+    fn weight(&self, state: &State, action: &Action, speed: impl FnMut(usize) -> f64) -> f64 {
+        weights::weight(state, action, speed)
     }
 }

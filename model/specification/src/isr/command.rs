@@ -76,7 +76,9 @@ impl Options {
             None if self.rules == RuleSet::Kafka => Rule::RepeatedPartitionEpoch.bounds(),
             None if self.settings.unclean_election => Bounds { min_isr: 1, ..two },
             None if self.bounds.min_isr_changes > Some(0) => two,
-            None => Bounds::default(),
+            None if self.bounds.nodes.is_some_and(|nodes| nodes < 3) => Bounds::default(),
+            // A crash makes this search take minutes.
+            None => Bounds { crashes: 0, ..Bounds::default() },
         }
     }
 

@@ -20,6 +20,7 @@ pub(crate) mod queries;
 mod rules;
 mod story;
 mod symmetry;
+mod weights;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -21,7 +21,7 @@ pub(super) fn redraw(start: &State, steps: &[(Action, State)], story: &mut Story
 }
 
 /// The broker that acts. `None` is the controller.
-pub(super) fn actor(action: &Action) -> Option<BrokerId> {
+fn actor(action: &Action) -> Option<BrokerId> {
     use Action::*;
     match action {
         Produce(id) | SendFetch(id) | MakeLeader(id) | MakeFollower(id) | ShutDown(id) | Restart(id) => {

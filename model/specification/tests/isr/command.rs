@@ -96,7 +96,7 @@ fn deleted_key_stays_deleted_only_with_both_halves_of_the_setting() {
 }
 
 const FIVE: &str =
-    "isr --nodes 5 --min-isr 3 --epochs 6 --records 4 --changes 16 --crashes 3 --fetches 5 --proposals 3";
+    "isr --nodes 5 --min-isr 3 --epochs 12 --records 8 --changes 40 --crashes 6 --fetches 8 --proposals 3";
 
 #[test]
 fn walks_over_five_replicas_are_only_a_sample() {
@@ -105,8 +105,8 @@ fn walks_over_five_replicas_are_only_a_sample() {
 
 #[test]
 fn walks_over_five_replicas_find_known_flaws() {
-    for rule in ["high-watermark-gate", "truncation", "fenced-member"] {
-        assert_report(&format!("{FIVE} --walks 5000 --without {rule}"), 1, "VIOLATED");
+    for rule in ["high-watermark-gate", "follower-state", "divergence", "expansion", "broker-epoch"] {
+        assert_report(&format!("{FIVE} --walks 1000 --without {rule}"), 1, "VIOLATED");
     }
 }
 
@@ -123,7 +123,9 @@ fn impossible_options_are_refused() {
 }
 
 #[test]
-#[ignore = "a minute"]
-fn full_three_replicas_hold() {
+#[ignore = "a minute: .ci/specifications"]
+fn full_two_three_and_five_replicas_hold() {
+    assert_holds("isr --nodes 2 --changes 4");
     assert_holds("isr");
+    assert_holds("isr --nodes 5 --min-isr 3 --changes 1 --proposals 0");
 }

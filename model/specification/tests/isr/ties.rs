@@ -129,6 +129,18 @@ fn every_flaw_breaks_the_same_properties() {
     }
 }
 
+#[test]
+#[should_panic(expected = "left == right")]
+fn step_under_another_commit_rule_is_noticed() {
+    let ungated = Rules { high_watermark_gate: packed::HighWatermarkGate::Open, ..Rules::default() };
+    let (model, plain) = (Fast::new(small(), ungated), fast::specification(small(), Rules::default()));
+    for before in reachable(&model, |state| model.canonical(state)) {
+        for (action, after) in model.next_steps(&before) {
+            fast::assert_step(&plain, false, &before, action, &after);
+        }
+    }
+}
+
 /// Searches at these bounds, with one message of each kind in flight.
 fn broken_anywhere((bounds, rules): (Bounds, Rules)) -> BTreeSet<&'static str> {
     let mut plain = fast::specification(bounds, rules);
@@ -140,7 +152,7 @@ fn broken_anywhere((bounds, rules): (Bounds, Rules)) -> BTreeSet<&'static str> {
 }
 
 #[test]
-#[ignore = "a minute"]
+#[ignore = "a minute: .ci/specifications"]
 fn full_flaws_and_controls_keep_the_same_properties() {
     for flaw in Fast::flaws().iter().filter(|flaw| !flaw.keeps.is_empty()) {
         let broken = broken_anywhere(changed(flaw.bounds, flaw.change));
