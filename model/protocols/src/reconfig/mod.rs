@@ -13,7 +13,8 @@
 //! `election.rs` and `replication.rs` hold the protocol, `step.rs` enables its steps, and `properties.rs` judges the states.
 //!
 //! **Reductions.** `kraft` and `raft` check elections and replication message by message. These models take larger steps, to afford
-//! four nodes and several changes. Each step is something that the real protocol can do, so counterexamples are real. A test compares the
+//! four nodes and several changes. Each step is something that the real protocol can do, but for four kinds that
+//! `specs/specifications/kraft.md` lists. A test compares the
 //! first reduction with elections vote by vote, at small bounds. That the others miss nothing is only argued.
 //! - A won election is one step, in the first epoch in which its voters are free. Lost elections only raise epochs, which makes
 //!   nodes reject messages that might as well be lost. They are left out, except where a pre-vote lets one depose a leader.
