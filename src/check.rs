@@ -1,6 +1,7 @@
 //! `highwater check`: runs searches and reports the results.
 
 mod junit;
+mod resume;
 #[cfg(feature = "full")]
 mod shared;
 mod terminal;
@@ -177,7 +178,9 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
     }
     let mut planned = Vec::new();
     for model in models {
-        planned.extend(model.plan(&request)?);
+        planned.extend(
+            resume::at_default_bounds(model, &request, arguments).map_or_else(|| model.plan(&request), Ok)?,
+        );
     }
     Ok(planned)
 }

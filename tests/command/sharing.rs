@@ -85,6 +85,20 @@ fn slow_search_whose_process_was_killed_goes_on_from_the_checkpoint() {
 }
 
 #[test]
+fn search_without_a_rule_resumes_at_the_default_bounds_of_its_checkpoint() {
+    let directory = scratch("without");
+    let path = directory.to_str().expect("UTF-8");
+    let saving = ["kraft-voters", "--without=own-epoch-commit", "--checkpoint", path];
+    let mut search =
+        highwater(&saving).args(["--records=0", "--checkpoint-every=0s"]).spawn().expect("the command runs");
+    let said = after_a_checkpoint(&mut search);
+    kill(search.id());
+    drop(said);
+    search.wait().expect("an exit");
+    contains(&ends(3, &[&["check"], &saving[..], &["--resume", "--time=1ms"]].concat()), &["INCOMPLETE"]);
+}
+
+#[test]
 fn checkpoint_in_the_way_is_refused() {
     let directory = scratch("in-the-way");
     let path = directory.to_str().expect("UTF-8");
