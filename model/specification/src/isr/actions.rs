@@ -6,8 +6,8 @@ use highwater_stateright::story::Story;
 use stateright::{Model, Property};
 
 use super::{
-    Bounds, Broker, BrokerId, Controller, History, Isr, Message, Offset, Role, Rule, State, story, symmetry,
-    weights,
+    Bounds, Broker, BrokerId, Controller, History, Isr, Message, Offset, Role, Rule, State, reassignment,
+    story, symmetry, weights,
 };
 use crate::check::Specification;
 
@@ -20,6 +20,10 @@ pub enum Action {
     ShrinkIsr { leader: BrokerId, lagging: BTreeSet<BrokerId> },
     ExpandIsr { leader: BrokerId, follower: BrokerId },
     ChangeMinIsr(usize),
+    Reassign(BTreeSet<BrokerId>),
+    CompleteReassignment { leader: BrokerId },
+    CancelReassignment { leader: Option<BrokerId> },
+    DeleteReplica(BrokerId),
     Elect(BrokerId),
     Fence { broker: BrokerId, successor: Option<BrokerId> },
     Unfence(BrokerId),
@@ -75,12 +79,21 @@ impl Isr {
             all.push(always("last-known-leader-cause", super::last_known_leader_cause));
             all.push(always("last-known-leader-loss", super::last_known_leader_loss));
         }
+        if self.bounds.reassignments > 0 {
+            // isr/safety/11
+            all.push(always("reassignment-keeps-isr", |_, state| !state.history.reassignment_shrank_isr));
+            let may_empty_elr = self.settings.unclean_election || self.settings.overlapping_crashes;
+            if !may_empty_elr && self.bounds.min_isr_changes == 0 {
+                all.push(always("enough-candidates", reassignment::enough_candidates));
+            }
+        }
         all
     }
 
     /// What a search must reach if the bounds allow it, so that it does not pass because nothing happens.
     fn witnesses(&self) -> impl Iterator<Item = Property<Self>> {
-        let Bounds { nodes, epochs, changes, min_isr, .. } = self.bounds;
+        let Bounds { nodes, epochs, changes, min_isr, spare, reassignments, .. } = self.bounds;
+        let nodes = nodes - spare;
         let sometimes = Property::<Self>::sometimes;
         let acknowledged = sometimes("acknowledged", |_, state| !state.history.acknowledged.is_empty());
         let failover = sometimes("failover", |_, state| {
@@ -93,12 +106,27 @@ impl Isr {
             state.brokers.iter().filter_map(Broker::leader).any(|leader| *leader.maximal_isr() != leader.isr)
         });
         let elr = sometimes("elr", |_, state| !state.controller.elr.is_empty());
+        let removed = sometimes("removed", |_, state| {
+            state.controller.unassigned.iter().any(|&id| !state.brokers[id].log.is_empty())
+        });
+        let removes = reassignments > 0
+            && epochs > 1
+            && changes > 2
+            && self.bounds.proposals > 0
+            && nodes + spare > min_isr;
         let elects = nodes > 1 && epochs > 1 && changes > 0;
         let has_elr = usize::from(changes) + min_isr > nodes && min_isr > 1 && self.rules_off.is_empty();
         let expands = nodes > 1 && changes > 1 && self.bounds.proposals > 0;
-        [(true, acknowledged), (elects, failover), (elects, zombie), (expands, pending), (has_elr, elr)]
-            .into_iter()
-            .filter_map(|(possible, witness)| possible.then_some(witness))
+        [
+            (true, acknowledged),
+            (elects, failover),
+            (elects, zombie),
+            (expands, pending),
+            (has_elr, elr),
+            (removes, removed),
+        ]
+        .into_iter()
+        .filter_map(|(possible, witness)| possible.then_some(witness))
     }
 }
 
@@ -122,9 +150,9 @@ impl Model for Isr {
     type State = State;
     type Action = Action;
 
-    /// Broker 0 leads epoch 1, all brokers know it and are in the ISR, and all logs are empty.
+    /// Broker 0 leads epoch 1, all replicas know it and are in the ISR, and all logs are empty.
     fn init_states(&self) -> Vec<State> {
-        let nodes = self.bounds.nodes;
+        let (nodes, replicas) = (self.bounds.nodes, self.bounds.nodes - self.bounds.spare);
         let follower = Broker {
             role: Role::Follower { leader: 0, leader_epoch: 1, compares_logs: true },
             log: Vec::new(),
@@ -135,12 +163,14 @@ impl Model for Isr {
         let controller = Controller {
             leader: Some(0),
             leader_epoch: 1,
-            isr: (0..nodes).collect(),
+            isr: (0..replicas).collect(),
+            unassigned: (replicas..nodes).collect(),
             min_isr: if self.without(Rule::MinIsr) { 1 } else { self.bounds.min_isr },
             broker_epochs: vec![1; nodes],
             ..Controller::default()
         };
-        let brokers = vec![follower; nodes];
+        let mut brokers = vec![follower.clone(); replicas];
+        brokers.resize(nodes, Broker { role: Role::Unattached, ..follower });
         let state = State { brokers, controller, messages: Vec::new(), history: History::default() };
         Vec::from_iter(self.make_leader(&state, 0))
     }
@@ -170,6 +200,17 @@ impl Model for Isr {
             }
         }
         actions.extend((1..=self.bounds.nodes).map(ChangeMinIsr).chain([LoseProduce]));
+        if state.history.reassignments < self.bounds.reassignments {
+            actions.extend(nonempty_subsets(ids).into_iter().map(Reassign));
+        }
+        let Controller { isr, unassigned, adding, removing, .. } = &state.controller;
+        if !adding.is_empty() || !removing.is_empty() {
+            actions.extend(isr.iter().map(|&leader| CompleteReassignment { leader }));
+            actions.extend(
+                isr.iter().copied().map(Some).chain([None]).map(|leader| CancelReassignment { leader }),
+            );
+        }
+        actions.extend(unassigned.iter().copied().map(DeleteReplica));
         actions.retain(|action| self.bounds.allow(state, action));
     }
 
@@ -181,6 +222,10 @@ impl Model for Isr {
             Action::ShrinkIsr { leader, lagging } => self.shrink_isr(state, leader, &lagging),
             Action::ExpandIsr { leader, follower } => self.expand_isr(state, leader, follower),
             Action::ChangeMinIsr(min_isr) => self.change_min_isr(state, min_isr),
+            Action::Reassign(target) => self.reassign(state, &target),
+            Action::CompleteReassignment { leader } => self.complete_reassignment(state, leader),
+            Action::CancelReassignment { leader } => self.cancel_reassignment(state, leader),
+            Action::DeleteReplica(id) => reassignment::delete_replica(state, id),
             Action::Elect(id) => self.elect(state, id),
             Action::Fence { broker, successor } => self.fence(state, broker, successor),
             Action::Unfence(id) => self.unfence(state, id),

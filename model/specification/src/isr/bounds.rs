@@ -14,6 +14,8 @@ pub struct Bounds {
     pub min_isr_changes: u8,
     pub fetches: usize,
     pub proposals: usize,
+    pub spare: usize,
+    pub reassignments: u8,
 }
 
 impl Default for Bounds {
@@ -28,6 +30,8 @@ impl Default for Bounds {
             min_isr_changes: 0,
             fetches: 1,
             proposals: 1,
+            spare: 0,
+            reassignments: 0,
         }
     }
 }
@@ -44,11 +48,15 @@ impl Bounds {
                 may_change && messages.len() - state.fetches().count() < self.proposals
             }
             Action::ChangeMinIsr(_) => may_change && history.min_isr_changes < self.min_isr_changes,
-            Action::Elect(_) | Action::Fence { successor: Some(_), .. } => {
-                may_change && controller.leader_epoch < self.epochs
-            }
+            Action::CancelReassignment { .. } if history.reassignments == self.reassignments => false,
+            Action::CompleteReassignment { .. }
+            | Action::CancelReassignment { .. }
+            | Action::Elect(_)
+            | Action::Fence { successor: Some(_), .. } => may_change && controller.leader_epoch < self.epochs,
             Action::Fence { broker, .. } => may_change || !controller.isr.contains(broker),
-            Action::Restart(_) | Action::Receive(Message::AlterPartition { .. }) => may_change,
+            Action::Reassign(_) | Action::Restart(_) | Action::Receive(Message::AlterPartition { .. }) => {
+                may_change
+            }
             Action::ShutDown(_) | Action::Crash { .. } => history.crashes < self.crashes,
             // A leader retries for as long as it waits, so a loss would only be a delay.
             Action::Lose(

@@ -28,7 +28,7 @@ pub(crate) struct Options {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Bounds")]
 struct GivenBounds {
-    /// Replicas
+    /// Brokers
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=16))]
     nodes: Option<u8>,
     /// min.insync.replicas at the start
@@ -55,6 +55,12 @@ struct GivenBounds {
     /// AlterPartition requests and responses in flight
     #[arg(long, value_name = "N")]
     proposals: Option<u8>,
+    /// Brokers that have no replica at the start
+    #[arg(long, value_name = "N")]
+    spare: Option<u8>,
+    /// Requests to start, change or cancel a reassignment
+    #[arg(long, value_name = "N")]
+    reassignments: Option<u8>,
 }
 
 impl Options {
@@ -63,6 +69,7 @@ impl Options {
         let two = Bounds { nodes: 2, changes: 5, ..Bounds::default() };
         match self.without.first() {
             Some(rule) => rule.bounds(),
+            None if self.bounds.reassignments > Some(0) => Rule::RemovalEpoch.bounds(),
             None if self.settings.overlapping_crashes => Bounds { crashes: 2, ..two },
             None if self.rules == RuleSet::Kafka => Rule::RepeatedPartitionEpoch.bounds(),
             None if self.settings.unclean_election => Bounds { min_isr: 1, ..two },
@@ -86,9 +93,17 @@ impl Options {
             min_isr_changes: given.min_isr_changes.unwrap_or(default.min_isr_changes),
             fetches: given.fetches.map_or(default.fetches, usize::from),
             proposals: given.proposals.map_or(default.proposals, usize::from),
+            spare: given.spare.map_or(default.spare, usize::from),
+            reassignments: given.reassignments.unwrap_or(default.reassignments),
         };
         if bounds.min_isr > nodes {
             return Err(format!("--min-isr {} is more than --nodes {nodes}", bounds.min_isr));
+        }
+        if bounds.min_isr + bounds.spare > nodes {
+            return Err(format!(
+                "--spare {} leaves fewer replicas than --min-isr {}",
+                bounds.spare, bounds.min_isr
+            ));
         }
         let mut model = Isr { bounds, settings: self.settings, ..Isr::default() };
         model.rules_off.extend(&self.without);
@@ -112,10 +127,15 @@ impl Options {
 }
 
 fn flags(bounds: Bounds) -> String {
-    let Bounds { nodes, min_isr, epochs, records, changes, crashes, min_isr_changes, fetches, proposals } =
-        bounds;
+    let Bounds {
+        nodes, min_isr, epochs, records, changes, crashes, min_isr_changes, fetches, proposals, ..
+    } = bounds;
+    let moves = match (bounds.spare, bounds.reassignments) {
+        (0, 0) => String::new(),
+        (spare, reassignments) => format!(" --spare {spare} --reassignments {reassignments}"),
+    };
     format!(
         "--nodes {nodes} --min-isr {min_isr} --epochs {epochs} --records {records} --changes {changes} \
-         --crashes {crashes} --min-isr-changes {min_isr_changes} --fetches {fetches} --proposals {proposals}"
+         --crashes {crashes} --min-isr-changes {min_isr_changes} --fetches {fetches} --proposals {proposals}{moves}"
     )
 }

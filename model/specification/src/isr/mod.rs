@@ -7,6 +7,7 @@
 //! Below are the state, one function per action, and the properties. An action returns `None` if it is not
 //! enabled. The commit rule is `advance_high_watermark`, and the election rule is `candidates`.
 //! `self.without(rule)` is false unless a known bug or Kafka's rules are being checked, so skip it at first.
+//! `reassignment.rs` has the actions that move the partition.
 //!
 //! `specs/isr.md` defines the clauses. `specs/specifications/isr.md` lists what is not modelled.
 
@@ -14,6 +15,7 @@ mod actions;
 mod bounds;
 pub(crate) mod command;
 mod queries;
+mod reassignment;
 mod rules;
 mod story;
 mod symmetry;
@@ -117,6 +119,11 @@ pub struct Controller {
     pub min_isr: usize,
     pub fenced: BTreeSet<BrokerId>,
     pub broker_epochs: Vec<Epoch>,
+    /// The brokers that are not replicas.
+    pub unassigned: BTreeSet<BrokerId>,
+    /// The replicas that a reassignment has added, and those that it will remove.
+    pub adding: BTreeSet<BrokerId>,
+    pub removing: BTreeSet<BrokerId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -169,6 +176,8 @@ pub struct History {
     pub leader_truncated: bool,
     pub crashes: u8,
     pub min_isr_changes: u8,
+    pub reassignments: u8,
+    pub reassignment_shrank_isr: bool,
 }
 
 impl Isr {
@@ -360,6 +369,8 @@ impl Isr {
         // isr/isr/2
         require(Some(proposal.leader) == current.leader && proposal.leader_epoch == current.leader_epoch)?;
         require(proposal.partition_epoch == current.partition_epoch || self.without(Rule::PartitionEpoch))?;
+        // isr/isr/8
+        require(proposal.isr.is_disjoint(&current.unassigned))?;
         // isr/isr/3, isr/isr/4
         let registered = broker_epochs.iter().all(|(&id, &epoch)| epoch == current.broker_epochs[id]);
         let eligible = (registered || self.without(Rule::BrokerEpoch))
@@ -431,10 +442,10 @@ impl Isr {
 
     /// The election rule. The controller may choose any of these, so the properties hold for any preference.
     fn candidates(&self, controller: &Controller) -> BTreeSet<BrokerId> {
-        let Controller { isr, elr, fenced, last_known_leader, .. } = controller;
-        let clean = if isr.is_empty() { elr - fenced } else { isr - fenced }; // isr/elect/1
+        let Controller { isr, elr, fenced, last_known_leader, unassigned, .. } = controller;
+        let clean = if isr.is_empty() { &(elr - fenced) - unassigned } else { isr - fenced }; // isr/elect/1
         if clean.is_empty() && self.settings.unclean_election || self.without(Rule::Election) {
-            &BTreeSet::from_iter(0..self.bounds.nodes) - fenced
+            &controller.replicas() - fenced
         } else if isr.is_empty() && elr.is_empty() && !self.settings.no_last_known_leader {
             &BTreeSet::from_iter(*last_known_leader) - fenced // isr/elect/4
         } else {
@@ -540,6 +551,7 @@ impl Isr {
             Role::Follower { leader, leader_epoch, .. } => (Some(leader), leader_epoch),
             Role::Unattached | Role::Leader(_) => (None, 0),
         };
+        require(!state.controller.unassigned.contains(&id))?;
         require(leader != Some(id) && (followed, followed_in) != (leader, leader_epoch))?;
         let mut next = state.clone();
         let broker = &mut next.brokers[id];

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Broker, BrokerId, Epoch, Fetch, Leader, Message, Offset, Proposal, Record, Role, State, Value};
+use super::{
+    Broker, BrokerId, Controller, Epoch, Fetch, Leader, Message, Offset, Proposal, Record, Role, State, Value,
+};
 
 pub(super) fn values(log: &[Record]) -> impl Iterator<Item = Value> {
     log.iter().map(|record| record.value)
@@ -39,6 +41,12 @@ impl State {
             Message::Fetch { fetch, .. } | Message::FetchResponse { fetch, .. } => Some(fetch),
             Message::AlterPartition { .. } | Message::AlterPartitionResponse { .. } => None,
         })
+    }
+}
+
+impl Controller {
+    pub(super) fn replicas(&self) -> BTreeSet<BrokerId> {
+        (0..self.broker_epochs.len()).filter(|id| !self.unassigned.contains(id)).collect()
     }
 }
 

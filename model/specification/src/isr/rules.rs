@@ -91,17 +91,28 @@ pub enum Rule {
     MinIsrEpoch,
     /// A leader applies min.insync.replicas before an ISR that arrives with it (not in Kafka)
     MinIsrFirst,
+    /// A reassignment waits for its adding replicas (isr/reassign/2, KIP-455)
+    AddingInIsr,
+    /// A reassignment to fewer replicas waits for all of them (isr/reassign/3, KAFKA-15665)
+    TargetInIsr,
+    /// Removing a replica starts a new leader epoch (isr/reassign/5)
+    RemovalEpoch,
+    /// A cancellation that would need an unclean election is refused (isr/reassign/6)
+    CleanCancellation,
+    /// A complete replica is removed only if min.insync.replicas stay in the ISR and the ELR (isr/reassign/4, not in Kafka)
+    RemovalMinIsr,
 }
 
 impl Rule {
     /// The rule set `kafka-4.3.1` lacks these. `specs/verdicts/kafka-isr-rules.md` cites its source for each.
-    pub const NOT_IN_KAFKA: [Self; 6] = [
+    pub const NOT_IN_KAFKA: [Self; 7] = [
         Self::ReElection,
         Self::RepeatedPartitionEpoch,
         Self::Refusal,
         Self::FetchedBrokerEpoch,
         Self::MinIsrEpoch,
         Self::MinIsrFirst,
+        Self::RemovalMinIsr,
     ];
 
     /// Small bounds at which a property fails without this rule.
@@ -109,6 +120,7 @@ impl Rule {
         use Rule::*;
         let two = Bounds { nodes: 2, changes: 3, crashes: 0, ..Bounds::default() };
         let three = Bounds { nodes: 3, epochs: 3, changes: 2, proposals: 0, ..two };
+        let moving = Bounds { min_isr: 1, changes: 4, spare: 1, reassignments: 1, ..two };
         match self {
             HighWatermarkGate | ReadLimit | FencedMember | Truncation => two,
             MaximalIsr | Election | PartitionEpoch | RepeatedPartitionEpoch => Bounds { min_isr: 1, ..two },
@@ -123,6 +135,10 @@ impl Rule {
             FetchFence => Bounds { fetches: 2, ..three },
             Comparison => Bounds { records: 2, ..three },
             ElrLife => Bounds { nodes: 3, epochs: 1, ..two },
+            AddingInIsr => Bounds { nodes: 3, ..moving },
+            TargetInIsr => Bounds { nodes: 3, spare: 0, ..moving },
+            RemovalEpoch | CleanCancellation => Bounds { epochs: 3, reassignments: 3, ..moving },
+            RemovalMinIsr => Bounds { nodes: 3, min_isr: 2, ..moving },
             ClearElr => Bounds { min_isr_changes: 1, ..two },
             MinIsrEpoch | MinIsrFirst => Bounds { min_isr: 1, min_isr_changes: 1, ..two },
         }

@@ -24,12 +24,18 @@ pub(super) fn redraw(start: &State, steps: &[(Action, State)], story: &mut Story
 fn actor(action: &Action) -> Option<BrokerId> {
     use Action::*;
     match action {
-        Produce(id) | SendFetch(id) | MakeLeader(id) | MakeFollower(id) | ShutDown(id) | Restart(id) => {
-            Some(*id)
-        }
+        Produce(id) | SendFetch(id) | MakeLeader(id) | MakeFollower(id) | ShutDown(id) | Restart(id)
+        | DeleteReplica(id) => Some(*id),
         ShrinkIsr { leader: id, .. } | ExpandIsr { leader: id, .. } | Crash { broker: id, .. } => Some(*id),
         Receive(message) | ReceiveRetry(message) | Lose(message) => message.receiver(),
-        LoseProduce | ChangeMinIsr(_) | Elect(_) | Fence { .. } | Unfence(_) => None,
+        LoseProduce
+        | ChangeMinIsr(_)
+        | Elect(_)
+        | Fence { .. }
+        | Unfence(_)
+        | Reassign(_)
+        | CompleteReassignment { .. }
+        | CancelReassignment { .. } => None,
     }
 }
 
@@ -47,6 +53,10 @@ fn deed(action: &Action) -> (Mark, String) {
         Action::ShrinkIsr { lagging, .. } => (Mark::Timeout, format!("finds {} lagging", set(lagging))),
         Action::ExpandIsr { follower, .. } => (Mark::Plain, format!("finds n{} caught up", follower + 1)),
         Action::ChangeMinIsr(to) => (Mark::Plain, format!("sets min.insync.replicas={to}")),
+        Action::Reassign(target) => (Mark::Plain, format!("reassigns to {}", set(target))),
+        Action::CompleteReassignment { .. } => (Mark::Plain, "completes the reassignment".into()),
+        Action::CancelReassignment { .. } => (Mark::Plain, "cancels the reassignment".into()),
+        Action::DeleteReplica(_) => (Mark::Plain, "deletes its replica".into()),
         Action::Elect(id) => (Mark::Elected, format!("elects n{}", id + 1)),
         Action::Fence { broker, successor: None } => (Mark::Timeout, format!("fences n{}", broker + 1)),
         Action::Fence { broker, successor } => {
@@ -143,13 +153,18 @@ fn broker_view(broker: &Broker) -> LaneView {
 }
 
 fn controller_view(controller: &Controller) -> LaneView {
-    let fields = vec![
+    let mut fields = vec![
         ("leader".into(), controller.leader.map_or("-".into(), |id| name(Some(id)))),
         ("partition-epoch".into(), controller.partition_epoch.to_string()),
         ("isr".into(), set(&controller.isr)),
         ("elr".into(), set(&controller.elr)),
         ("fenced".into(), set(&controller.fenced)),
     ];
+    let Controller { unassigned, adding, removing, .. } = controller;
+    let moves = [("unassigned", unassigned), ("adding", adding), ("removing", removing)];
+    if moves.iter().any(|(_, ids)| !ids.is_empty()) {
+        fields.extend(moves.map(|(name, ids)| (name.into(), set(ids))));
+    }
     LaneView { up: true, role: "active".into(), fields, log: None }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{BrokerId, Fetch, Message, Proposal, Role, State};
+use super::{BrokerId, Controller, Fetch, Message, Proposal, Role, State};
 
 /// Sorts the brokers by what does not depend on ids. Any order would be sound, since it only renames.
 pub(super) fn representative(state: &State) -> State {
@@ -22,7 +22,8 @@ fn own(state: &State, id: BrokerId) -> impl Ord {
         Role::Unattached => (2, 0, true),
         Role::Down => (3, 0, true),
     };
-    let sets = [&controller.isr, &controller.elr, &controller.fenced].map(|set| set.contains(&id));
+    let Controller { isr, elr, fenced, unassigned, adding, removing, .. } = controller;
+    let sets = [isr, elr, fenced, unassigned, adding, removing].map(|set| set.contains(&id));
     let leads = controller.leader.or(controller.last_known_leader) == Some(id);
     (role, leads, sets, &broker.log, broker.high_watermark, broker.unclean, controller.broker_epochs[id])
 }
@@ -104,7 +105,8 @@ fn reorder(state: &State, order: &[BrokerId]) -> State {
     let mut controller = state.controller.clone();
     controller.leader = controller.leader.map(new);
     controller.last_known_leader = controller.last_known_leader.map(new);
-    for set in [&mut controller.isr, &mut controller.elr, &mut controller.fenced] {
+    let Controller { isr, elr, fenced, unassigned, adding, removing, .. } = &mut controller;
+    for set in [isr, elr, fenced, unassigned, adding, removing] {
         rename_set(set, new);
     }
     controller.broker_epochs = order.iter().map(|&old| state.controller.broker_epochs[old]).collect();

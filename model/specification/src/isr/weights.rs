@@ -7,7 +7,7 @@ pub(super) fn weight(state: &State, action: &Action, mut speed: impl FnMut(usize
     // One slow follower stops the whole ISR, so it takes two draws.
     let mut speed = |kind: usize, number: usize| speed(8 * number + kind).max(speed(8 * number + kind + 4));
     match action {
-        Action::MakeLeader(id) | Action::MakeFollower(id) => 30.0 * speed(0, *id),
+        Action::MakeLeader(id) | Action::MakeFollower(id) | Action::DeleteReplica(id) => 30.0 * speed(0, *id),
         Action::SendFetch(id) if has_news(state, *id) => 100.0 * speed(1, *id),
         Action::SendFetch(_) => 0.01,
         Action::Receive(Message::Fetch { fetch, .. } | Message::FetchResponse { fetch, .. }) => {
@@ -18,10 +18,17 @@ pub(super) fn weight(state: &State, action: &Action, mut speed: impl FnMut(usize
             3.0 * speed(3, state.controller.partition_epoch.into())
         }
         Action::Elect(_) if state.controller.leader.is_none() => 30.0,
-        Action::ExpandIsr { .. } | Action::Unfence(_) | Action::Restart(_) => 10.0,
+        Action::ExpandIsr { .. }
+        | Action::Unfence(_)
+        | Action::Restart(_)
+        | Action::CompleteReassignment { .. } => 10.0,
         Action::Fence { broker, .. } if !state.brokers[*broker].is_up() => 10.0,
-        Action::Produce(_) => 2.0,
-        Action::Elect(_) | Action::Fence { .. } | Action::ShrinkIsr { .. } | Action::Lose(_) => 0.2,
+        Action::Produce(_) | Action::CancelReassignment { .. } => 2.0,
+        Action::Elect(_)
+        | Action::Fence { .. }
+        | Action::ShrinkIsr { .. }
+        | Action::Lose(_)
+        | Action::Reassign(_) => 0.2,
         Action::ShutDown(_) | Action::Crash { .. } | Action::ChangeMinIsr(_) | Action::LoseProduce => 0.05,
     }
 }

@@ -72,6 +72,14 @@ fn min_isr_may_change_while_proposals_are_in_flight() {
 }
 
 #[test]
+fn reassignments_lose_records_only_with_unclean_elections() {
+    assert_holds("isr --reassignments 2 --changes 3");
+    let unclean = "isr --reassignments 2 --changes 3 --unclean-election --property";
+    assert_breaks(&format!("{unclean} leader-completeness"), "leader-completeness");
+    assert_holds(&format!("{unclean} log-matching"));
+}
+
+#[test]
 fn deleted_key_returns_exactly_after_a_missed_tombstone() {
     assert_breaks("compaction", "latest-value");
     assert_holds("compaction --cause --nodes 2 --records 4");
@@ -103,6 +111,7 @@ fn walks_over_five_replicas_find_known_flaws() {
 fn impossible_options_are_refused() {
     for (line, why) in [
         ("isr --nodes 2 --min-isr 3", "more than --nodes 2"),
+        ("isr --spare 2", "fewer replicas than --min-isr 2"),
         ("isr --nodes 0", "--nodes"),
         ("isr --property strong", "expected strong-isr"),
         ("compaction --without recopy", "--recopy"),
@@ -116,5 +125,6 @@ fn impossible_options_are_refused() {
 fn full_two_three_and_five_replicas_hold() {
     assert_holds("isr --nodes 2 --changes 4");
     assert_holds("isr");
+    assert_holds("isr --reassignments 3");
     assert_holds("isr --nodes 5 --min-isr 3 --changes 1 --proposals 0");
 }

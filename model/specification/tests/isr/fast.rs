@@ -29,6 +29,7 @@ pub(crate) fn specification(bounds: fast::Bounds, rules: fast::Rules) -> Isr {
             min_isr_changes: 0,
             fetches: bounds.messages.into(),
             proposals: packed::MESSAGES_MAX + 1,
+            ..Bounds::default()
         },
         settings: Settings {
             acks,
@@ -135,6 +136,7 @@ pub(crate) fn state(model: &Isr, state: &fast::State) -> State {
             min_isr,
             fenced: set(controller.fenced),
             broker_epochs: controller.broker_epochs[..nodes].to_vec(),
+            ..Controller::default()
         },
         messages,
         history: History {

@@ -2,6 +2,7 @@
 
 mod command;
 mod fast;
+mod reassignment;
 mod ties;
 
 use std::collections::HashSet;
