@@ -20,6 +20,7 @@ use crate::segment::SegmentFile;
 pub struct Flusher<D: Disk> {
     segment: AssertUnwindSafe<Arc<dyn Syncs>>,
     through: Offset,
+    log: Arc<()>,
     truncations: u64,
     disk: PhantomData<D>,
 }
@@ -38,8 +39,8 @@ impl<D: Disk> Syncs for SegmentFile<D> {
 impl<D: Disk> Flusher<QueuedDisk<D>> {
     /// The same flusher, under the type of the wrapped disk.
     pub fn of_inner(self) -> Flusher<D> {
-        let Self { segment, through, truncations, .. } = self;
-        Flusher { segment, through, truncations, disk: PhantomData }
+        let Self { segment, through, log, truncations, .. } = self;
+        Flusher { segment, through, log, truncations, disk: PhantomData }
     }
 }
 
@@ -47,6 +48,7 @@ impl<D: Disk> Flusher<QueuedDisk<D>> {
 #[derive(Debug, Clone)]
 pub struct Flushed {
     through: Offset,
+    log: Arc<()>,
     truncations: u64,
     failed: Option<LogError>,
 }
@@ -59,7 +61,12 @@ impl<D: Disk> Flusher<D> {
 
     /// Flushes, blocking on the disk.
     pub fn flush(self) -> Flushed {
-        Flushed { through: self.through, truncations: self.truncations, failed: self.segment.sync().err() }
+        Flushed {
+            through: self.through,
+            log: self.log,
+            truncations: self.truncations,
+            failed: self.segment.sync().err(),
+        }
     }
 }
 
@@ -99,12 +106,18 @@ impl<D: Disk> Log<D> {
         })?;
         let (through, truncations) = (self.view.end(), self.truncations);
         let segment: Arc<dyn Syncs> = self.active().log.clone();
-        Ok(Flusher { segment: AssertUnwindSafe(segment), through, truncations, disk: PhantomData })
+        Ok(Flusher {
+            segment: AssertUnwindSafe(segment),
+            through,
+            log: self.identity.clone(),
+            truncations,
+            disk: PhantomData,
+        })
     }
 
     /// Records the result of one of this log's flushers, and returns the flushed offset. A flush that started
     /// before a truncation is ignored: the truncation flushed what it kept, and later appends are not
-    /// covered.
+    /// covered. So is that of another log, such as a deleted replica of the same partition.
     ///
     /// # Errors
     /// If the flush failed. The log's contents are then unknown, and it is unusable.
@@ -113,7 +126,7 @@ impl<D: Disk> Log<D> {
         if let Some(error) = flushed.failed {
             return self.poisoning(|_| Err(error));
         }
-        let is_valid = flushed.truncations == self.truncations;
+        let is_valid = Arc::ptr_eq(&flushed.log, &self.identity) && flushed.truncations == self.truncations;
         if is_valid {
             self.view.flush_to(flushed.through);
             if self.view.flushed() == self.view.end() {

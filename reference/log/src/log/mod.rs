@@ -66,6 +66,8 @@ pub struct Log<D: Disk> {
     is_settled: bool,
     /// The number of truncations and restarts. Each one invalidates the offsets of earlier flushers.
     truncations: u64,
+    /// Its address tells the flushers of this log from those of any other.
+    identity: Arc<()>,
     /// The state shared with readers, once there has been one.
     shared: Option<Arc<Shared<D>>>,
     cleaning: Cleaning<D>,
@@ -113,6 +115,7 @@ impl<D: Disk> Log<D> {
             poison: None,
             is_settled: false,
             truncations: 0,
+            identity: Arc::new(()),
             shared: None,
             cleaning: Cleaning::default(),
         })

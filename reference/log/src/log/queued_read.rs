@@ -107,6 +107,7 @@ impl<D: Disk> Log<D> {
             dirty_since_ms: None,
             shared: None,
             cleaning: Cleaning::default(),
+            identity: self.identity.clone(),
             ..*self
         };
         let read = QueuedRead::begin(&self.disk, &self.directory, move |_| read(&copy));

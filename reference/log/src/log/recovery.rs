@@ -165,6 +165,7 @@ pub(super) fn open<D: Disk>(
         poison: None,
         is_settled,
         truncations: 0,
+        identity: ().into(),
         shared: None,
         cleaning: Cleaning::default(),
     };

@@ -49,6 +49,13 @@ fn flusher_claims_nothing_after_a_truncation() {
 }
 
 #[test]
+fn flusher_claims_nothing_in_another_log() {
+    let ((_, mut deleted), (_, mut log)) = (unflushed(), unflushed());
+    let flusher = deleted.flusher().expect("sound").expect("something to flush");
+    assert_eq!(log.flushed(flusher.flush()).expect("taken"), 0);
+}
+
+#[test]
 fn flusher_of_a_segment_that_ended_claims_no_more_than_that() {
     let (_, mut log) = unflushed();
     let flusher = log.flusher().expect("sound").expect("something to flush");
