@@ -154,6 +154,9 @@ pub(crate) enum Subcommand {
     /// Elect preferred or unclean leaders (kafka-leader-election.sh)
     #[cfg(feature = "full")]
     Elect(highwater_tool::elect::ElectArgs),
+    /// Move partitions, or drain a broker (kafka-reassign-partitions.sh)
+    #[cfg(feature = "full")]
+    Reassign(highwater_tool::reassign::ReassignArgs),
     /// Show and change settings (kafka-configs.sh)
     #[cfg(feature = "full")]
     Configs(highwater_tool::configs::ConfigsArgs),

@@ -32,6 +32,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
             "quorum",
             "features",
             "elect",
+            "reassign",
             "storage",
             "dump-log",
             "metadata",

@@ -57,7 +57,7 @@ mod zk;
 
 use arguments::Subcommand;
 #[cfg(feature = "full")]
-use highwater_tool::{configs, dump_log, elect, groups, metadata, produce, quorum, topics};
+use highwater_tool::{configs, dump_log, elect, groups, metadata, produce, quorum, reassign, topics};
 use output::Exit;
 
 fn main() -> ExitCode {
@@ -131,6 +131,8 @@ fn main() -> ExitCode {
         }
         #[cfg(feature = "full")]
         Subcommand::Elect(arguments) => tool::run(|out, err| elect::run(arguments, out, err)),
+        #[cfg(feature = "full")]
+        Subcommand::Reassign(arguments) => tool::talk(|out, err| reassign::run(arguments, out, err)),
         #[cfg(feature = "full")]
         Subcommand::Configs(arguments) => tool::run(|out, err| configs::run(arguments, out, err)),
         #[cfg(feature = "full")]

@@ -11,7 +11,7 @@ use highwater_tool::{ExitKind, ToolError};
 use crate::output::{self, Exit, Failure};
 
 /// The subcommands that imitate a tool of Kafka's.
-const TOOLS: [&str; 12] = [
+const TOOLS: [&str; 13] = [
     "topics",
     "produce",
     "consume",
@@ -21,6 +21,7 @@ const TOOLS: [&str; 12] = [
     "quorum",
     "features",
     "elect",
+    "reassign",
     "storage",
     "dump-log",
     "metadata",

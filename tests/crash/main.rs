@@ -24,6 +24,7 @@
 mod check;
 mod cluster;
 mod disks;
+mod drained;
 mod ending;
 mod killed;
 mod load;

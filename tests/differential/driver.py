@@ -188,7 +188,7 @@ class Driver(Settler):
         body = self.concrete(operation.body, self.members.get(group, ("", -1)))
         if api in READS_REPLICAS:
             self.catch_up([at[0]], {name for name, _ in named_partitions(body)} or None)
-        elif api == "ElectLeaders":
+        elif api in ("ElectLeaders", "AlterPartitionReassignments"):
             self.catch_up(self.cluster.brokers)
         elif api in ("Produce", "DeleteRecords"):
             for topics in self.behind.values():
@@ -200,6 +200,10 @@ class Driver(Settler):
             self.follow_creation(body, answer, at[0])
         elif api == "ElectLeaders":
             self.follow_election(answer)
+        elif api == "AlterPartitionReassignments":
+            self.settle()
+            self.wait_until_ready()
+            self.behind = {node: set(self.names()) for node in self.behind}
         elif api == "Produce":
             if body["Acks"] == 0:
                 # An error closes the connection, which the next request finds.

@@ -20,10 +20,11 @@ from layouts import LAYOUTS, ZOOKEEPER_ON_KRAFT, Layout
 from operations import Generator, Operation, Versions
 from pair import Pair, Tally
 from protocol import Schemas
+from reassignment_operations import ReassignmentGenerator
 from shrink import shrink
 
 OUTPUT = Path("target/differential")
-GENERATORS = {"seed": Generator, "coordinators-seed": CoordinatorGenerator}
+GENERATORS = {"seed": Generator, "coordinators-seed": CoordinatorGenerator, "reassignments-seed": ReassignmentGenerator}
 # The fixed sequences must draw these errors from Kafka, or they no longer test what they are for.
 REFUSALS = {
     25: "UNKNOWN_MEMBER_ID", 47: "INVALID_PRODUCER_EPOCH", 48: "INVALID_TXN_STATE", 49: "INVALID_PRODUCER_ID_MAPPING", 51: "CONCURRENT_TRANSACTIONS",

@@ -138,6 +138,9 @@ class Settler:
     def is_in_sync(self) -> bool:
         def is_whole(partition: Message) -> bool:
             running = set(partition["ReplicaNodes"]) & self.cluster.running
+            # A reassignment can add running replicas to a partition whose only complete one is stopped.
+            if partition["LeaderId"] == -1 and set(partition["IsrNodes"]) - self.cluster.running:
+                return True
             return partition["LeaderId"] in running and running == set(partition["IsrNodes"]) if running else partition["LeaderId"] == -1
 
         return all(is_whole(partition) for _, partition in self.partitions())

@@ -116,6 +116,9 @@ transactions describe --transactional-id by-ours1-hangs
 consume --topic SIDE-hangs --from-beginning --max-messages 3 --isolation-level read_committed --timeout-ms 60000
 elect --election-type PREFERRED --topic t --partition 0
 ! elect --election-type preferred --topic t
+reassign --list
+reassign --verify --reassignment-json-file HOME/move.json
+! reassign --execute --reassignment-json-file HOME/words
 features describe
 features describe --node-id 1
 features --bootstrap-controller CONTROLLER describe --node-id 1
@@ -207,6 +210,7 @@ class Sample:
         succeeded(self.tools.kafka(["KafkaTools$Member", self.node.server, "t", "live", "classic"]))
         self.values["TOPIC_ID"] = re.findall(r"TopicId: (\S+)", self.ours("topics --describe --topic t"))[0]
         self.values["LOG"] = str(next(self.node.home.glob("*/t-0/*.log")))
+        (self.node.home / "move.json").write_text('{"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [1]}]}')
         (self.node.home / "words").write_text("version-mapping\n--release-version\n3.9.1\n")
         self.ours("configs --alter --broker-defaults --add-config log.retention.ms=700000000")
         for topic in ("transactions", "by-kafka-hangs", "by-ours1-hangs"):

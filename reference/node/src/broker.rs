@@ -23,6 +23,7 @@ use crate::produce::Produces;
 use crate::reads::Reads;
 use crate::replica::{Emitted, Replica};
 use crate::sessions::Sessions;
+use crate::throttle::Throttles;
 use crate::waiting::WaitingFetches;
 use crate::{KRAFT_FEATURE, KRAFT_VERSION};
 
@@ -48,6 +49,7 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) sessions: Sessions,
     pub(crate) waiting: WaitingFetches,
     pub(crate) reads: Reads,
+    pub(crate) throttles: Throttles,
     pub(crate) produces: Produces,
     pub(crate) deletes: Deletes,
     pub(crate) producer_rules: producer::Rules,
@@ -141,6 +143,7 @@ impl<D: Disk> Broker<D> {
             sessions: Sessions::default(),
             waiting: WaitingFetches::default(),
             reads: Reads::default(),
+            throttles: Throttles::default(),
             produces: Produces::default(),
             deletes: Deletes::default(),
             producer_rules: producer::Rules::default(),

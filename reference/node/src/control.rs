@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_core::batch::BatchBuilder;
 use highwater_core::controller::{
     Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, MetadataRecord,
-    MetadataVersion,
+    MetadataVersion, Reassignment,
 };
 use highwater_core::partition::PartitionError;
 use highwater_core::{Epoch, Instant, NodeId, Token, Uuid};
@@ -69,14 +69,35 @@ impl<D: Disk> Node<D> {
         broker_epoch: i64,
         replicas: &[(Uuid, i32, Uuid)],
     ) -> Result<Vec<Result<(), PartitionError>>, ControllerError> {
-        let mut results = Err(ControllerError::not_controller());
+        self.decide(now, |core| core.assign_directories(broker, broker_epoch, replicas))
+    }
+
+    /// Runs [`Controller::alter_reassignments`] in a step of its own.
+    ///
+    /// # Errors
+    /// If this node is not the active controller.
+    pub fn alter_reassignments(
+        &mut self,
+        now: Instant,
+        reassignments: &[Reassignment<'_>],
+        may_change_factor: bool,
+    ) -> Result<Vec<Result<(), ControllerError>>, ControllerError> {
+        self.decide(now, |core| core.alter_reassignments(reassignments, may_change_factor))
+    }
+
+    fn decide<T>(
+        &mut self,
+        now: Instant,
+        decide: impl FnOnce(&mut Controller) -> Result<T, ControllerError>,
+    ) -> Result<T, ControllerError> {
+        let mut result = Err(ControllerError::not_controller());
         self.step(now, |node| {
             if let Some(control) = &mut node.control {
-                results = control.core.assign_directories(broker, broker_epoch, replicas);
+                result = decide(&mut control.core);
             }
             Ok(())
         });
-        results
+        result
     }
 
     /// Runs [`Controller::fail_directories`] in a step of its own, if this node is a controller.

@@ -48,7 +48,10 @@ struct Evaluated {
 }
 
 impl Evaluated {
-    fn answer(self, ports: &mut Ports, reading: &DelayedFetch) {
+    fn answer<D: Disk>(self, broker: &mut Broker<D>, ports: &mut Ports, reading: &DelayedFetch) {
+        if let Reader::Replica { id, .. } = reading.reader {
+            broker.record_sent(ports.now, id, &self.answers);
+        }
         if !self.ranges.is_empty() {
             ports.ranges.insert(reading.token, self.ranges);
         }
@@ -99,7 +102,7 @@ impl<D: Disk> Broker<D> {
             || reading.partitions.is_empty()
             || self.waiting.len() >= config.waiting_requests_max
         {
-            evaluated.answer(ports, &reading);
+            evaluated.answer(self, ports, &reading);
             return Ok(());
         }
         let mut available = BTreeMap::new();
@@ -183,7 +186,7 @@ impl<D: Disk> Broker<D> {
         let Some(reading) = self.forget_fetch(ports, token) else { return Ok(()) };
         let evaluated = self.evaluate(ports, image, &reading, FetchReads::new())?;
         if evaluated.room.begun.is_empty() {
-            evaluated.answer(ports, &reading);
+            evaluated.answer(self, ports, &reading);
         } else {
             self.await_reads(reading, ports.now, evaluated.room);
         }
@@ -256,6 +259,10 @@ impl<D: Disk> Broker<D> {
         }
         let mut bytes = Bytes::new();
         let end = fetched.records.last().map(|last| last.end);
+        let throttle = self.throttles.leader.filter(|_| replica.throttles(id, reader, part.fetch.offset));
+        if throttle.is_some_and(|throttle| throttle.is_exceeded(ports.now, room.throttled)) {
+            fetched.records.clear();
+        }
         if let (Some(first), Some(end)) = (fetched.records.first(), end) {
             let failed = |error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error);
             match room.read(&replica.log, part, first.base, end).map_err(failed)? {
@@ -264,6 +271,7 @@ impl<D: Disk> Broker<D> {
                 None => {}
             }
         }
+        room.throttled += throttle.map_or(0, |_| bytes.len());
         let sent = room.range.as_ref().map(|range| range.end()).or_else(|| records::end(&bytes));
         records::cut(&mut fetched.records, sent.unwrap_or(Offset::MIN));
         if let (Some(isolation), None) = (room.isolation, fetched.error) {

@@ -15,6 +15,7 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports, RequestContext};
 use crate::store;
+use crate::throttle::fetch_wait;
 use crate::tombstones::Handling;
 use crate::unclean::truncation_warning;
 
@@ -54,7 +55,7 @@ impl<D: Disk> Broker<D> {
         if !self.fetchers.asks_for_any(leader) {
             return self.fetchers.rest(leader, ports);
         }
-        let wait = config.replica_fetch_wait_max;
+        let wait = fetch_wait(self.throttles.follower, ports.now, config.replica_fetch_wait_max);
         let request = ReplicaFetch {
             broker_epoch,
             session: scope.session,
@@ -78,6 +79,12 @@ impl<D: Disk> Broker<D> {
             return None;
         }
         replica.paused = None;
+        if let Some(delay) = self.throttles.follower.and_then(|throttle| throttle.delay(now))
+            && replica.is_throttled(id)
+        {
+            self.pause_partition(leader, id, now + delay);
+            return None;
+        }
         let (followed, fetch) = replica.core.position().filter(|_| replica.may_fetch())?;
         (followed == leader).then(|| SentFetch { fetch, log_start: replica.durable_start() })
     }
@@ -133,6 +140,13 @@ impl<D: Disk> Broker<D> {
         if !bytes.is_empty() && replica.declines_records() {
             self.fetchers.tell_again(leader, id);
             return Ok(());
+        }
+        if let Some(throttle) = &mut self.throttles.follower
+            && !bytes.is_empty()
+            && replica.settings.follower_throttled.contains(id)
+        {
+            replica.leader_high_watermark = fetched.high_watermark;
+            throttle.record(ports.now, bytes.len(), !replica.is_throttled(id));
         }
         let retry = ports.now + config.replica_fetch_backoff;
         if fetched.leader_epoch == NO_EPOCH {

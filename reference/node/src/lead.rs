@@ -17,6 +17,7 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports};
 use crate::room::{ByteBudget, FetchReads};
+use crate::throttle::fetch_wait;
 
 /// The current responses for a session's queued partitions.
 struct SessionResponses {
@@ -87,7 +88,8 @@ impl<D: Disk> Broker<D> {
                 self.sessions.leave_line(follower, id);
             }
         }
-        let deadline = ports.now + Duration::from_millis(fetch.max_wait_ms.into());
+        let wait = Duration::from_millis(fetch.max_wait_ms.into());
+        let deadline = ports.now + fetch_wait(self.throttles.leader, ports.now, wait);
         self.sessions.wait(follower, token, available, deadline, ports);
         Ok(())
     }
@@ -190,6 +192,7 @@ impl<D: Disk> Broker<D> {
         follower: NodeId,
         looked: SessionResponses,
     ) {
+        self.record_sent(ports.now, follower, looked.parts.iter().map(|part| &part.seen));
         let mut answers = Vec::with_capacity(looked.parts.len());
         for Part { seen, settled, .. } in looked.parts {
             let FetchedPartition { partition: id, answer, records, .. } = seen;

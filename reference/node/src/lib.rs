@@ -20,6 +20,7 @@
 //! | fetching, waiting | waiting fetches | answers consumers and debugging clients once there is enough data |
 //! | lead, sessions | followers' fetch sessions (KIP-227) | answers followers with what changed |
 //! | follow, fetcher | the state sent to each leader | sends incremental fetches, one at a time per leader |
+//! | throttle | the time that each rate has used up | slows down followers that are out of sync (KIP-73) |
 //! | offsets | | ListOffsets, OffsetsForLeaderEpoch |
 //! | deletes | deletions waiting for followers | DeleteRecords (KIP-107) |
 //! | cleaner | the current replica | compacts logs, one small step at a time |
@@ -116,6 +117,7 @@ mod settings;
 mod snapshot;
 mod store;
 mod strays;
+mod throttle;
 mod timers;
 mod tombstones;
 mod transactions;

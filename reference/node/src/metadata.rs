@@ -169,6 +169,7 @@ impl<D: Disk> Node<D> {
                 }
                 let change = self.metadata.image.apply(record).map_err(|error| Fatal(error.to_string()))?;
                 if let Some(broker) = &mut self.broker {
+                    broker.note_changed_assignments(self.config.node_id, &self.metadata.image, &change);
                     broker.dirty.note(change);
                 }
             }

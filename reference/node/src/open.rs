@@ -88,6 +88,7 @@ pub(crate) fn open<D: Disk>(
         let incarnation = Uuid(u128::from(ports.rng.roll()) << 64 | u128::from(ports.rng.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
         let mut broker = Broker::new(lifecycle, disk.adopted_directories(), replicas, sorted.waiting);
+        broker.note_assignments(config.node_id, &metadata.image);
         broker.offers_kraft_version = offers_kraft_version;
         Some(broker)
     } else {

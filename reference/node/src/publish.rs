@@ -18,7 +18,7 @@ use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
 use crate::settings::{self, TopicSettings};
 use crate::store;
-use crate::strays;
+use crate::strays::{self, Assignment};
 use crate::timers::Timer;
 use crate::unidentified;
 
@@ -198,7 +198,8 @@ impl<D: Disk> Broker<D> {
             if topic.is_none() && !is_deleted && !with.is_complete && !is_replaced(with.image, *id, replica) {
                 continue;
             }
-            let was_assigned = !replica.core.state().replicas.is_empty();
+            let was_assigned = !replica.core.state().replicas.is_empty()
+                || replica.assignment == Assignment::MovedAway && !is_misnamed;
             let is_dispensable = is_deleted || was_assigned && topic.is_some();
             if let Some(replica) = self.replicas.get_mut(id) {
                 // Notify the requests that are waiting on it.
@@ -265,7 +266,7 @@ impl<D: Disk> Broker<D> {
                 .position(|found| found.partition == id.partition && found.topic == topic.name);
             let name = directory_name(&topic.name, id.partition);
             let exists = waiting.map(|at| self.unidentified.swap_remove(at)).is_some()
-                || strays::take_back(with.directory, &name, id.topic, ports)?;
+                || !is_added_anew(with, id) && strays::take_back(with.directory, &name, id.topic, ports)?;
             let adopted = exists.then_some(name);
             let log = match &adopted {
                 Some(name) => {
@@ -310,6 +311,9 @@ impl<D: Disk> Broker<D> {
             settings::warnings(with.image, resource).into_iter().for_each(|warning| ports.report(warning));
         }
         let of_brokers = dirty.all || dirty.configs.iter().any(|key| key.kind == ConfigKey::BROKER);
+        if of_brokers {
+            self.throttles.configure(with.config, with.image);
+        }
         let mut changed = Vec::new();
         for (id, replica) in &mut self.replicas {
             if !of_brokers && !dirty.configs.contains(&ConfigKey::topic(&replica.topic)) {
@@ -351,6 +355,16 @@ fn hosted<D: Disk>(with: &Publisher<'_, D>, id: TopicPartition) -> bool {
     // Controllers refuse the name, but older metadata or ZooKeeper may have it.
     let is_reserved = id.partition == 0 && with.image.topic_id(METADATA_TOPIC) == Some(id.topic);
     !is_reserved && state.is_some_and(|state| state.replicas.contains(&with.config.node_id))
+}
+
+/// Whether a reassignment is adding this broker, and nothing counts on what it had before. A stray log from an earlier
+/// assignment may have missed tombstones and markers, so the replica starts empty.
+fn is_added_anew<D: Disk>(with: &Publisher<'_, D>, id: TopicPartition) -> bool {
+    let me = &with.config.node_id;
+    with.image.registration(id.topic, id.partition).is_some_and(|partition| {
+        let PartitionState { leader, isr, elr, .. } = &partition.state;
+        partition.adding.contains(me) && leader.is_some() && !isr.contains(me) && !elr.contains(me)
+    })
 }
 
 /// Whether the name of a replica's topic belongs to another topic now.

@@ -15,6 +15,7 @@ use crate::message::{LogId, TopicPartition};
 use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
 use crate::settings::TopicSettings;
+use crate::strays::Assignment;
 use crate::timers::Timer;
 use crate::tombstones::Copying;
 
@@ -35,8 +36,12 @@ pub(crate) struct Replica<D: Disk> {
     pub(crate) follower_starts: FollowerStarts,
     pub(crate) copying: Copying,
     pub(crate) turn: Option<FetchOrder>,
-    /// Not fetched until this time, because the last response was an error.
+    /// Not fetched until this time, because the last response was an error or it is throttled.
     pub(crate) paused: Option<Instant>,
+    /// The high watermark in the last response that counted towards the follower's throttle.
+    pub(crate) leader_high_watermark: Offset,
+    /// What the metadata said of it before it had a role.
+    pub(crate) assignment: Assignment,
     pub(crate) armed: Option<Instant>,
     /// Not compacted until this time, because the last pass failed.
     pub(crate) cleaner_paused: Option<Instant>,
@@ -115,6 +120,8 @@ impl<D: Disk> Replica<D> {
             copying: Copying::default(),
             turn: None,
             paused: None,
+            leader_high_watermark: Offset::MAX,
+            assignment: Assignment::Unknown,
             armed: None,
             cleaner_paused: None,
             flush_armed: None,

@@ -23,6 +23,8 @@ pub(crate) struct ByteBudget {
     left: usize,
     /// The bytes in the response so far.
     pub(crate) total: usize,
+    /// Those that are subject to the leader's throttle.
+    pub(crate) throttled: usize,
     /// How much of `left` the reads that have not ended may need.
     reserved: usize,
     /// How many queued reads found a batch that does not fit.
@@ -47,6 +49,7 @@ impl ByteBudget {
         Self {
             left,
             total: 0,
+            throttled: 0,
             reserved: 0,
             misses: 0,
             takes_ranges: false,

@@ -8,7 +8,7 @@
 //! # Settings with no effect
 //! These are stored and described, but ignored:
 //! - `file.delete.delay.ms`: files are removed at once, and open readers can keep reading.
-//! - `preallocate`, `segment.jitter.ms`, and replica throttling.
+//! - `preallocate` and `segment.jitter.ms`.
 //! - The lz4 and zstd levels, and the tiered storage keys.
 
 use std::ops::RangeInclusive;
@@ -22,6 +22,7 @@ use highwater_core::controller::{
 use highwater_log::{Compaction, FlushPolicy, LogConfig, Retention};
 
 use crate::config::NodeConfig;
+use crate::throttle::ThrottledReplicas;
 
 /// The source of a value. The discriminants are the protocol's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -207,6 +208,10 @@ pub(crate) struct TopicSettings {
     pub(crate) gzip_level: Option<u32>,
     /// `flush.ms`: how long records may stay unflushed. `None` for no limit.
     pub(crate) flush_after: Option<Duration>,
+    /// `leader.replication.throttled.replicas`.
+    pub(crate) leader_throttled: ThrottledReplicas,
+    /// `follower.replication.throttled.replicas`.
+    pub(crate) follower_throttled: ThrottledReplicas,
     /// Segments, indexes, retention and flushes.
     pub(crate) log: LogConfig,
 }
@@ -252,6 +257,7 @@ impl TopicSettings {
         } else {
             Retention::default()
         };
+        let throttled = |name| ThrottledReplicas::parse(&text(name), config.node_id);
         let stamps = text("message.timestamp.type").trim() == "LogAppendTime";
         Self {
             min_isr: usize::try_from(number(MIN_ISR)).unwrap_or(1),
@@ -267,6 +273,8 @@ impl TopicSettings {
             },
             gzip_level: u32::try_from(number("compression.gzip.level")).ok(),
             flush_after: bound("flush.ms").map(Duration::from_millis),
+            leader_throttled: throttled("leader.replication.throttled.replicas"),
+            follower_throttled: throttled("follower.replication.throttled.replicas"),
             log: LogConfig {
                 segment_bytes: size(segment_key),
                 segment_ms: bound("segment.ms").into_iter().chain(max_lag_ms).min(),

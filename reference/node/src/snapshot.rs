@@ -18,6 +18,7 @@ impl<D: Disk> Node<D> {
         self.metadata.load(snapshot, loaded);
         crate::foreign::report(&self.metadata.kept, &mut self.metadata.reported, &mut self.ports);
         if let Some(broker) = &mut self.broker {
+            broker.note_assignments(self.config.node_id, &self.metadata.image);
             broker.dirty = Dirty { all: true, ..Dirty::default() };
         }
         Ok(())

@@ -17,6 +17,7 @@
 //! | [`quorum`] | `kafka-metadata-quorum.sh` | describes the metadata quorum, adds and removes controllers |
 //! | [`features`] | `kafka-features.sh` | describes and changes feature levels |
 //! | [`elect`] | `kafka-leader-election.sh` | elects preferred or unclean leaders |
+//! | [`reassign`] | `kafka-reassign-partitions.sh` | moves partitions, drains brokers |
 //! | [`configs`] | `kafka-configs.sh` | describes and changes configuration |
 //!
 //! # Invariants
@@ -46,6 +47,7 @@ mod pattern;
 mod print;
 pub mod produce;
 pub mod quorum;
+pub mod reassign;
 mod releases;
 mod schemas;
 mod settings;

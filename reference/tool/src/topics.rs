@@ -370,19 +370,13 @@ async fn reassignments(
     admin: &Admin,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ToolError> {
     // Only the controller knows, and an operator most needs a description when there is none.
-    let topics = match tokio::time::timeout(REASSIGNMENTS_WAIT, admin.reassignments()).await {
-        Ok(Err(ClientError::Unsupported { .. })) | Err(_) => Vec::new(),
-        Ok(Err(error)) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Vec::new(),
-        Ok(listed) => listed?,
-    };
-    let mut moving = BTreeMap::new();
-    for topic in topics {
-        let key = |index| TopicPartition::new(topic.name.clone(), index);
-        moving.extend(
-            topic.partitions.into_iter().map(|partition| (key(partition.partition_index), partition)),
-        );
+    match tokio::time::timeout(REASSIGNMENTS_WAIT, crate::reassign::moving(admin)).await {
+        Ok(Err(ClientError::Unsupported { .. })) | Err(_) => Ok(BTreeMap::new()),
+        Ok(Err(error)) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
+            Ok(BTreeMap::new())
+        }
+        Ok(listed) => Ok(listed?),
     }
-    Ok(moving)
 }
 
 /// Describes topics with their eligible leaders. For older brokers, falls back to Metadata, which lacks them.

@@ -29,6 +29,7 @@ pub(crate) const REFUSED: &[Entry] = &[
         "there are no quotas and no SCRAM credentials"),
     entry("consume", &["--formatter ShareGroupMessageFormatter", "--formatter ShareGroupStateMessageFormatter"],
         "there are no share groups"),
+    entry("reassign", &["--replica-alter-log-dirs-throttle", "--timeout"], "replicas cannot move between log directories"),
     entry("dump-log", &["--share-group-state-decoder"], "there are no share groups"),
     entry("dump-log", &["--remote-log-metadata-decoder"], "there is no tiered storage"),
     entry("storage", &["--add-scram"], "there is no authentication"),

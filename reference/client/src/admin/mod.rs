@@ -26,6 +26,8 @@ mod transactions;
 
 use std::time::Duration;
 
+use highwater_wire::messages::alter_partition_reassignments::request::ReassignableTopic;
+use highwater_wire::messages::alter_partition_reassignments::response::ReassignableTopicResponse;
 use highwater_wire::messages::create_partitions::request::CreatePartitionsTopic;
 use highwater_wire::messages::create_partitions::response::CreatePartitionsTopicResult;
 use highwater_wire::messages::create_topics::request::CreatableTopic;
@@ -38,8 +40,8 @@ use highwater_wire::messages::elect_leaders::request::TopicPartitions;
 use highwater_wire::messages::elect_leaders::response::ReplicaElectionResult;
 use highwater_wire::messages::list_partition_reassignments::response::OngoingTopicReassignment;
 use highwater_wire::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest,
-    DescribeClusterResponse, DescribeTopicPartitionsRequest, ElectLeadersRequest,
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    DescribeClusterRequest, DescribeClusterResponse, DescribeTopicPartitionsRequest, ElectLeadersRequest,
     ListPartitionReassignmentsRequest, MetadataResponse,
 };
 use highwater_wire::{ApiRequest, ErrorCode, Str};
@@ -263,6 +265,27 @@ impl Admin {
         let answer = self.change(&request, |answer| Some(answer.error_code)).await?;
         check("ElectLeaders", || "the cluster".to_owned(), answer.error_code, None)?;
         Ok(answer.replica_election_results)
+    }
+
+    /// Starts or cancels reassignments. Per-partition errors are in the results. A request that may have taken
+    /// effect is repeated, so a cancellation may report that there is no reassignment.
+    ///
+    /// # Errors
+    /// If there is no response, or it has a top-level error.
+    pub async fn alter_reassignments(
+        &self,
+        topics: Vec<ReassignableTopic>,
+        allow_replication_factor_change: bool,
+    ) -> Result<Vec<ReassignableTopicResponse>, ClientError> {
+        let request = AlterPartitionReassignmentsRequest {
+            timeout_ms: self.timeout_ms(),
+            allow_replication_factor_change,
+            topics,
+        };
+        let answer = self.ask(&request, true, |answer| Some(answer.error_code)).await?;
+        let (code, message) = (answer.error_code, answer.error_message);
+        check("AlterPartitionReassignments", || "the cluster".to_owned(), code, message)?;
+        Ok(answer.responses)
     }
 
     /// Lists the reassignments in progress.

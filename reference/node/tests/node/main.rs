@@ -19,6 +19,7 @@ mod offsets;
 mod partitions;
 mod producers;
 mod producing;
+mod reassignment;
 mod sessions;
 mod settings;
 mod tombstones;

@@ -13,6 +13,7 @@ const STREAMS_GROUPS: &str = "streams groups are not supported";
 const TIERED: &str = "tiered storage is not supported";
 const CLEANER: &str = "the cleaner runs in the node's task, with buffers of a fixed size";
 const QUOTAS: &str = "quotas are not supported";
+const NO_WINDOWS: &str = "replication throttles pace each fetch, without windows";
 const THREADS: &str = "the node runs as one task on the num.network.threads pool";
 const PURGATORY: &str = "completed requests are purged immediately";
 const METRICS: &str = "metrics are served in Prometheus format at highwater.metrics.listener";
@@ -301,8 +302,8 @@ pub(super) const KEYS: &[Key] = &[
     text("replica.selector.class").ignored(LEADER_READS),
     int("replica.socket.receive.buffer.bytes").or("65536").ignored(FETCHER),
     int("replica.socket.timeout.ms").or("30000"),
-    int("replication.quota.window.num").or("11").from(1).ignored(QUOTAS),
-    int("replication.quota.window.size.seconds").or("1").from(1).ignored(QUOTAS),
+    int("replication.quota.window.num").or("11").from(1).ignored(NO_WINDOWS),
+    int("replication.quota.window.size.seconds").or("1").from(1).ignored(NO_WINDOWS),
     int("request.timeout.ms").or("30000"),
     class("sasl.client.callback.handler.class").ignored(PLAINTEXT_ONLY),
     list("sasl.enabled.mechanisms").or("GSSAPI").ignored(PLAINTEXT_ONLY).dynamic_per_broker(),
@@ -421,8 +422,8 @@ pub(super) const KEYS: &[Key] = &[
 
 /// The keys that exist only in the cluster's metadata, not in a file.
 pub(crate) const THROTTLES: &[Key] = &[
-    long("follower.replication.throttled.rate").from(0).ignored(QUOTAS).dynamic(),
-    long("leader.replication.throttled.rate").from(0).ignored(QUOTAS).dynamic(),
+    long("follower.replication.throttled.rate").from(0).dynamic(),
+    long("leader.replication.throttled.rate").from(0).dynamic(),
     long("replica.alter.log.dirs.io.max.bytes.per.second").from(0).ignored(QUOTAS).dynamic(),
 ];
 

@@ -4,13 +4,10 @@ use std::sync::Arc;
 
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerError;
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::assign_replicas_to_dirs::response::{DirectoryData, PartitionData, TopicData};
 use highwater_wire::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use tokio::time::Instant;
 
 use super::{Context, ListenerKind, controller};
-use crate::translate::rejection;
 
 /// Answers once the assignments are committed. Only then does Kafka's broker delete a replica's former copy.
 pub(super) async fn respond(
@@ -49,21 +46,9 @@ async fn assign(
         }
     }
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
-    let decided = context.node.call(move |node, now| {
-        let results = node.assign_directories(now, broker, broker_epoch, &replicas);
-        (results, node.quorum().epoch(), node.quorum().log().end())
-    });
-    let (results, epoch, end) = decided.await?;
-    let results = results?;
-    let deadline = Instant::now() + context.config.limits.request_timeout / 2;
-    let is_settled = move |node: &highwater_node::Node<_>| {
-        node.metadata_applied() >= end || node.quorum().epoch() != epoch
-    };
-    if !controller::until(context, deadline, is_settled).await? {
-        return Err(rejection(ErrorCode::REQUEST_TIMED_OUT, "the assignments were not committed in time"));
-    }
-    if context.node.look(|node| node.quorum().epoch()).await? != epoch {
-        return Err(ControllerError::not_controller());
-    }
+    let results = controller::commit(context, move |node, now| {
+        node.assign_directories(now, broker, broker_epoch, &replicas)
+    })
+    .await?;
     Ok(results.into_iter().map(|result| result.err().map_or(0, |error| error as i16)).collect())
 }

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use highwater_core::NodeId;
-use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse};
+use highwater_core::controller::{Controller, ControllerError, ControllerRequest, ControllerResponse};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerResponse};
@@ -139,6 +139,31 @@ pub(super) async fn decide<P: Clone, T: Clone>(
         Err(error) => Err(error.clone()),
     });
     Ok(merged.collect())
+}
+
+/// Makes a decision on this node's controller, and returns its result once it is committed.
+pub(super) async fn commit<T: Send + 'static>(
+    context: &Context,
+    decide: impl FnOnce(&mut Node<RealDisk>, highwater_core::Instant) -> Checked<T> + Send + 'static,
+) -> Checked<T> {
+    let decided = context.node.call(move |node, now| {
+        let result = decide(node, now)?;
+        // A quorum that refuses the records deposes the controller, perhaps within the epoch.
+        let is_active = node.controller().is_some_and(Controller::is_active);
+        is_active
+            .then(|| (result, node.quorum().epoch(), node.quorum().log().end()))
+            .ok_or_else(ControllerError::not_controller)
+    });
+    let (result, epoch, end) = decided.await??;
+    let deadline = Instant::now() + context.config.limits.request_timeout / 2;
+    let is_settled = move |node: &Node<_>| node.metadata_applied() >= end || node.quorum().epoch() != epoch;
+    if !until(context, deadline, is_settled).await? {
+        return Err(rejection(ErrorCode::REQUEST_TIMED_OUT, "the change was not committed in time"));
+    }
+    if context.node.look(|node| node.quorum().epoch()).await? != epoch {
+        return Err(ControllerError::not_controller());
+    }
+    Ok(result)
 }
 
 /// Waits until `seen` holds on this node, or until the deadline.

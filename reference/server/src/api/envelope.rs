@@ -19,13 +19,14 @@ use super::{Client, Context, ListenerKind, RequestOutcome, ResponseAction, unsup
 const KIND: ListenerKind = ListenerKind::Controller;
 
 /// The APIs that Kafka's brokers forward, of those that a controller serves.
-const FORWARDED: [ApiKey; 12] = [
+const FORWARDED: [ApiKey; 13] = [
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
     ApiKey::CreatePartitions,
     ApiKey::AlterConfigs,
     ApiKey::IncrementalAlterConfigs,
     ApiKey::ElectLeaders,
+    ApiKey::AlterPartitionReassignments,
     ApiKey::ListPartitionReassignments,
     ApiKey::DescribeQuorum,
     ApiKey::UpdateFeatures,

@@ -1,9 +1,10 @@
-//! ListPartitionReassignments: reassignments in progress (KIP-455). This broker starts none, but a log
-//! written by Kafka may contain some.
+//! ListPartitionReassignments: reassignments in progress (KIP-455).
 
 use std::collections::HashSet;
 
-use highwater_core::controller::Image;
+use highwater_core::controller::{ControllerError, Image};
+use highwater_log::disk::RealDisk;
+use highwater_node::Node;
 use highwater_wire::Str;
 use highwater_wire::messages::list_partition_reassignments::request::ListPartitionReassignmentsTopics;
 use highwater_wire::messages::list_partition_reassignments::response::{
@@ -11,16 +12,44 @@ use highwater_wire::messages::list_partition_reassignments::response::{
 };
 use highwater_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
+use super::forwarded::Forwarded;
 use super::{Call, Handled};
 use crate::translate::ids;
 
-/// Answers ListPartitionReassignments.
-pub(super) async fn respond(
-    call: Call<'_>,
-    request: ListPartitionReassignmentsRequest,
-) -> Handled<ListPartitionReassignmentsResponse> {
-    let topics = call.context.node.look(move |node| ongoing(node.image(), request.topics.as_deref())).await?;
-    Ok(ListPartitionReassignmentsResponse { error_message: None, topics, ..Default::default() })
+impl Forwarded for ListPartitionReassignmentsRequest {
+    async fn decide(self, call: Call<'_>) -> Handled<Self::Response> {
+        let response = call.context.node.look(move |node| {
+            let topics = ongoing(node.image(), self.topics.as_deref());
+            ListPartitionReassignmentsResponse { error_message: None, topics, ..Default::default() }
+        });
+        Ok(response.await?)
+    }
+
+    fn timeout_ms(&self) -> i32 {
+        self.timeout_ms
+    }
+
+    fn is_for_any_controller(&self) -> bool {
+        true
+    }
+
+    fn refused(&self, error: &ControllerError) -> Self::Response {
+        let error_message = Some(error.message.as_str().into());
+        ListPartitionReassignmentsResponse { error_code: error.code, error_message, ..Default::default() }
+    }
+
+    fn codes(response: &Self::Response) -> Vec<i16> {
+        vec![response.error_code]
+    }
+
+    /// A tool that finds a reassignment completed asks for the new replicas next.
+    fn is_applied(&self, response: &Self::Response, node: &Node<RealDisk>) -> bool {
+        let count = |topics: &[OngoingTopicReassignment]| {
+            topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
+        };
+        response.error_code != 0
+            || count(&ongoing(node.image(), self.topics.as_deref())) <= count(&response.topics)
+    }
 }
 
 fn ongoing(
@@ -36,8 +65,8 @@ fn ongoing(
     let topics = image.topics().values().filter_map(|topic| {
         let name = Str::from(topic.name.as_str());
         let partitions = topic.partitions.iter().filter(|(index, partition)| {
-            let is_ongoing = !partition.adding.is_empty() || !partition.removing.is_empty();
-            is_ongoing && requested.as_ref().is_none_or(|requested| requested.contains(&(&name, **index)))
+            partition.is_reassigning()
+                && requested.as_ref().is_none_or(|requested| requested.contains(&(&name, **index)))
         });
         let partitions: Vec<_> = partitions
             .map(|(index, partition)| OngoingPartitionReassignment {

@@ -29,7 +29,7 @@
 //! - The only broker settings that can change at runtime are the defaults for topics.
 //!
 //! # Not implemented
-//! - Replica reassignment, access control, quotas (no response is ever throttled), delegation tokens, SCRAM,
+//! - Moves between log directories, access control, quotas (no response is ever throttled), delegation tokens, SCRAM,
 //!   client metrics, share groups, streams groups.
 //! - Documentation strings in DescribeConfigs, and loggers as resources.
 
@@ -37,6 +37,7 @@ mod acls;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_configs;
+mod alter_partition_reassignments;
 pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;
 mod budget;
@@ -441,6 +442,7 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::ListPartitionReassignments => true,
         ApiKey::DescribeQuorum
         | ApiKey::UpdateFeatures
+        | ApiKey::AlterPartitionReassignments
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter
         | ApiKey::RemoveRaftVoter => {

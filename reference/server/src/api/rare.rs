@@ -8,8 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::{
-    AlterConfigsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    ElectLeadersRequest, IncrementalAlterConfigsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use highwater_wire::{ApiKey, ApiRequest};
 
@@ -18,7 +19,7 @@ use super::{
     consumer_group_describe, delete_groups, delete_records, describe_cluster, describe_configs,
     describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
     describe_transactions, envelope, find_coordinator, forwarded, init_producer_id, leave_group, list_groups,
-    list_partition_reassignments, list_transactions, offset_delete, raft_voters, zookeeper,
+    list_transactions, offset_delete, raft_voters, zookeeper,
 };
 use crate::peer::serve;
 
@@ -76,7 +77,12 @@ fn begin<'a>(
         ApiKey::DescribeProducers => call.respond(body, describe_producers::respond),
         ApiKey::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
         ApiKey::ElectLeaders => call.respond(body, forwarded::respond::<ElectLeadersRequest>),
-        ApiKey::ListPartitionReassignments => call.respond(body, list_partition_reassignments::respond),
+        ApiKey::ListPartitionReassignments => {
+            call.respond(body, forwarded::respond::<ListPartitionReassignmentsRequest>)
+        }
+        ApiKey::AlterPartitionReassignments => {
+            call.respond(body, forwarded::respond::<AlterPartitionReassignmentsRequest>)
+        }
         ApiKey::UpdateFeatures => call.respond(body, forwarded::respond::<UpdateFeaturesRequest>),
         ApiKey::UnregisterBroker => call.respond(body, forwarded::respond::<UnregisterBrokerRequest>),
         ApiKey::BrokerRegistration => call.begin(body, serve::broker_registration),

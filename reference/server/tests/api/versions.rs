@@ -41,6 +41,7 @@ fn every_api_answers_in_every_version() {
         every_version(c, DescribeLogDirsRequest { topics: None }).await;
         every_version(c, UpdateFeaturesRequest::default()).await;
         every_version(c, UnregisterBrokerRequest { broker_id: 9 }).await;
+        every_version(c, AlterPartitionReassignmentsRequest::default()).await;
         every_version(c, ListPartitionReassignmentsRequest::default()).await;
         let key = "g".into();
         let group = FindCoordinatorRequest { key, coordinator_keys: vec!["g".into()], ..Default::default() };

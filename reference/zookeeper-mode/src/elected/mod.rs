@@ -236,7 +236,8 @@ impl Elected {
         let Restored { image, live, gone, notes, repairs, deletions, waits_for_brokers } = restored;
         let settings = controller_config(config);
         let rng = Rng::new(self.rng.roll());
-        let mut core = Controller::open(settings, controller::Rules::default(), image.clone(), 0, rng, now);
+        let mut core = Controller::open(settings, controller::Rules::default(), image.clone(), 0, rng, now)
+            .without_reassignment();
         core.lead(now, Epoch::from(self.win.epoch), 0);
         core.committed(now, 1);
         let mut active = Active {

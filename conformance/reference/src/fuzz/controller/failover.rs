@@ -234,7 +234,8 @@ impl Run<'_> {
                     list.retain(|id| *id != dropped);
                 }
                 placed.directories.truncate(state.replicas.len());
-                (placed.adding, placed.removing) = (state.replicas[..1].to_vec(), vec![dropped]);
+                // The next one never completes, because it waits for a broker that is no replica.
+                (placed.adding, placed.removing) = (vec![dropped], state.replicas[..1].to_vec());
                 state.partition_epoch += 1;
                 let record = PartitionChangeRecord {
                     replicas: Some(state.replicas.clone()),

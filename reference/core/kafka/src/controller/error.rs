@@ -87,6 +87,8 @@ codes! {
     ELIGIBLE_LEADERS_NOT_AVAILABLE = 83;
     /// The partition already has the right leader.
     ELECTION_NOT_NEEDED = 84;
+    /// There is no reassignment to cancel.
+    NO_REASSIGNMENT_IN_PROGRESS = 85;
     /// An invalid feature level.
     INVALID_UPDATE_VERSION = 95;
     /// No topic has this id.

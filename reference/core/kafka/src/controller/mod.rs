@@ -22,7 +22,7 @@
 //! # Sources
 //! KIP-500 and KIP-631 (the quorum controller, brokers and their records), KIP-497 (AlterPartition), KIP-704
 //! (recovery), KIP-841 (fenced brokers and the ISR), KIP-858 (directories), KIP-868 (transactions), KIP-903
-//! (broker epochs in AlterPartition), KIP-966 (eligible leader replicas), KIP-339, 460, 584, 730. Clauses
+//! (broker epochs in AlterPartition), KIP-966 (eligible leader replicas), KIP-339, 455, 460, 584, 730. Clauses
 //! isr/isr/2 to 4, isr/elect, isr/elr and isr/broker of `specs/isr.md`.
 //!
 //! # Invariants
@@ -53,10 +53,9 @@
 //!   its request may still be granted, and the leader then commits without a member until it learns of that
 //!   (isr/isr/7).
 //! - Raising min.insync.replicas bumps the partition epochs in the same way (isr/elr/4).
+//! - A reassignment keeps min.insync.replicas complete replicas (isr/reassign/4).
 //!
 //! # Not implemented
-//! - Replica reassignment (KIP-455). Adding and removing replicas in a log written elsewhere are preserved,
-//!   but never completed.
 //! - Cordoned directories (KIP-1066).
 //! - Checking feature levels against controller registrations (KIP-919).
 //! - Access control, quotas, SCRAM, delegation tokens, policies.
@@ -87,6 +86,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use active::{Active, Claim, Decided, DeferredResponse, Role, Session};
+pub use decide::Reassignment;
 use decide::{BrokerHeartbeatState, Decision};
 pub use features::{GROUP_VERSION, TOLERATED_FEATURES, TRANSACTION_VERSION};
 #[cfg(feature = "flaws")]
@@ -180,6 +180,7 @@ pub struct Controller {
     /// The last quorum leader that this node followed, and when it was last heard from.
     former: Option<(NodeId, Instant)>,
     effects: VecDeque<Effect>,
+    completes_reassignments: bool,
 }
 
 impl Controller {
@@ -193,7 +194,18 @@ impl Controller {
         _now: Instant,
     ) -> Self {
         let (role, effects) = (Role::Standby, VecDeque::new());
-        Self { config, rules, image, applied, high_watermark: applied, rng, role, former: None, effects }
+        Self {
+            config,
+            rules,
+            image,
+            applied,
+            high_watermark: applied,
+            rng,
+            role,
+            former: None,
+            effects,
+            completes_reassignments: true,
+        }
     }
 
     /// Replaces the applied state with a snapshot. An active controller ignores it.
@@ -441,6 +453,7 @@ impl Controller {
         let mut decision = Decision {
             config: &self.config,
             rules: self.rules,
+            completes_reassignments: self.completes_reassignments,
             image: &mut self.image,
             rng: &mut self.rng,
             next: active.next,

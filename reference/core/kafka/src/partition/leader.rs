@@ -487,8 +487,8 @@ fn may_join(replica: &Replica, progress: &Progress) -> bool {
 }
 
 /// Completes the partition state from a controller's response. On the wire the response omits the replicas
-/// and the ELR, so the known values are kept. A partition's replicas do not change, and the ELR is the
-/// controller's concern.
+/// and the ELR, so the known values are kept. A proposal changes the replicas only together with the leader
+/// epoch (isr/reassign/5), and the ELR is the controller's concern.
 fn with_replicas(answered: PartitionState, known: &PartitionState) -> PartitionState {
     if !answered.replicas.is_empty() {
         return answered;

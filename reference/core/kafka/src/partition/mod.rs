@@ -76,8 +76,6 @@
 //! - An older incarnation of a broker is detected from fetches as well as from metadata (isr/fetch/3).
 //!
 //! # What is not implemented
-//! - Reassignment itself (adding and removing replicas, KIP-455). The replicas are whatever the metadata
-//!   lists.
 //! - OffsetsForLeaderEpoch as a core request. Followers get all they need from fetches (KIP-595), and the
 //!   request is answered from the log's view.
 //! - The low watermark of DeleteRecords (the driver tracks followers' log start offsets), tiered storage

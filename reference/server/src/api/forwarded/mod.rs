@@ -51,6 +51,11 @@ pub(super) trait Forwarded:
         true
     }
 
+    /// Whether a controller that is not active answers it too.
+    fn is_for_any_controller(&self) -> bool {
+        false
+    }
+
     /// The response that fails all of it.
     fn refused(&self, error: &ControllerError) -> Self::Response;
 
@@ -69,6 +74,7 @@ pub(super) async fn respond<R: Forwarded>(call: Call<'_>, request: R) -> Handled
         _ if !request.is_only_for_controller() => request.clone().decide(call).await?,
         ListenerKind::OnZooKeeper => request.clone().decide(call).await?,
         ListenerKind::Broker => ask(call, &request, deadline).await?,
+        ListenerKind::Controller if request.is_for_any_controller() => request.clone().decide(call).await?,
         ListenerKind::Controller => match active(call.context).await? {
             Some(id) if id == call.context.config.node_id => request.clone().decide(call).await?,
             _ => request.refused(&ControllerError::not_controller()),

@@ -70,6 +70,10 @@ impl Decision<'_> {
             recovery: old.state.recovery,
             unclean_shutdown: None,
             directories: old.directories.clone(),
+            replicas: old.state.replicas.clone(),
+            adding: old.adding.clone(),
+            removing: old.removing.clone(),
+            completes_reassignment: self.completes_reassignments,
         }
     }
 

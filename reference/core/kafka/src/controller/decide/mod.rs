@@ -10,6 +10,7 @@ mod isr;
 mod partition_change;
 mod placement;
 mod producer_ids;
+mod reassignment;
 mod topics;
 
 use alloc::string::String;
@@ -23,6 +24,7 @@ use crate::{NodeId, Offset, Rng, Uuid, invariant};
 pub(super) use brokers::BrokerHeartbeatState;
 use features::ELIGIBLE_LEADER_REPLICAS;
 use partition_change::ElectionRule;
+pub use reassignment::Reassignment;
 
 /// The maximum number of partitions that one request may create, as in Kafka.
 const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
@@ -33,6 +35,7 @@ const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 pub(super) struct Decision<'a> {
     pub(super) config: &'a Config,
     pub(super) rules: Rules,
+    pub(super) completes_reassignments: bool,
     pub(super) image: &'a mut Image,
     pub(super) rng: &'a mut Rng,
     /// The offset of the decision's first record, if the decision fits in one batch.

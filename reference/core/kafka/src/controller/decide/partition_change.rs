@@ -1,7 +1,8 @@
-//! The only place where a partition's leader or ISR changes.
+//! The only place where a partition's leader, ISR or replicas change.
 
 use alloc::vec::Vec;
 
+use super::reassignment::without;
 use crate::controller::image::PartitionRegistration;
 use crate::controller::record::{
     MetadataVersion, NO_LEADER, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord,
@@ -43,6 +44,11 @@ pub(super) struct PartitionChange<'a> {
     pub(super) unclean_shutdown: Option<NodeId>,
     /// The target directories.
     pub(super) directories: Vec<Uuid>,
+    /// All replicas, including the adding and the removing ones.
+    pub(super) replicas: Vec<NodeId>,
+    pub(super) adding: Vec<NodeId>,
+    pub(super) removing: Vec<NodeId>,
+    pub(super) completes_reassignment: bool,
 }
 
 /// A record that changes only the partition epoch.
@@ -81,10 +87,16 @@ impl PartitionChange<'_> {
             // The epochs are exhausted. No controller gets this far, but a log written elsewhere might.
             return None;
         }
+        if self.completes_reassignment {
+            self.complete_reassignment();
+        }
+        let removed = without(&old.replicas, &self.replicas);
+        let may_lead = |id| !removed.contains(&id) && may_lead(id);
         if self.isr.is_empty() && !self.isr_may_be_empty() {
             self.isr.clone_from(&old.isr);
         }
         let mut elr = self.eligible();
+        elr.retain(|member| !removed.contains(member));
         let elected = self.elect(&elr, &may_lead);
         let is_elected = elected.leader != old.leader;
         let mut recovery = self.recovery;
@@ -102,6 +114,10 @@ impl PartitionChange<'_> {
                 }
                 _ => {}
             }
+        }
+        if self.isr.iter().any(|member| removed.contains(member)) {
+            // An unclean cancellation found no live replica, and the ISR may not be empty.
+            self.isr = self.replicas[..1].to_vec();
         }
         if !self.has_elr {
             elr.clear();
@@ -121,8 +137,10 @@ impl PartitionChange<'_> {
         }
         let shrinks = old.isr.iter().any(|member| !self.isr.contains(member));
         let bumps = is_elected || shrinks && self.version.bumps_epoch_on_shrink();
+        let bumps = bumps || !removed.is_empty(); // isr/reassign/5
         let leader = if bumps { elected.leader.map_or(NO_LEADER, |id| id.0) } else { NO_LEADER_CHANGE };
         let last_known_elr = self.last_known(leader);
+        let last_known_elr = without(last_known_elr.as_ref().unwrap_or(&old.last_known_elr), &removed);
         let changed = |new: Vec<NodeId>, old: &[NodeId]| (new != old).then_some(new);
         let record = PartitionChangeRecord {
             partition,
@@ -130,11 +148,11 @@ impl PartitionChange<'_> {
             leader,
             isr: changed(self.isr, &old.isr),
             elr: changed(elr, &old.elr),
-            last_known_elr: last_known_elr.and_then(|new| changed(new, &old.last_known_elr)),
+            last_known_elr: changed(last_known_elr, &old.last_known_elr),
             recovery: if recovery == old.recovery { NO_RECOVERY_CHANGE } else { recovery as i8 },
-            replicas: None,
-            removing: None,
-            adding: None,
+            replicas: changed(self.replicas, &old.replicas),
+            removing: changed(self.removing, &self.old.removing),
+            adding: changed(self.adding, &self.old.adding),
             directories: (self.directories != self.old.directories).then_some(self.directories),
         };
         (record != nothing(topic, partition)).then_some(record)
@@ -153,7 +171,7 @@ impl PartitionChange<'_> {
         if !self.has_elr {
             return old.elr.clone();
         }
-        let min_isr = self.min_isr.min(old.replicas.len());
+        let min_isr = self.min_isr.min(self.replicas.len());
         let lives_on = self.rules.elr() == ElrLife::Forever;
         if self.isr.len() >= min_isr && !lives_on {
             return Vec::new();
@@ -171,15 +189,15 @@ impl PartitionChange<'_> {
         let is_eligible = |&id: &NodeId| {
             (self.isr.contains(&id) || self.isr.is_empty() && elr.contains(&id)) && may_lead(id)
         };
-        let preferred = old.replicas.first().copied().filter(|_| self.election == ElectionRule::Preferred);
+        let preferred = self.replicas.first().copied().filter(|_| self.election == ElectionRule::Preferred);
         let clean = preferred
             .filter(is_eligible)
             .or_else(|| old.leader.filter(is_eligible))
-            .or_else(|| old.replicas.iter().copied().find(is_eligible));
+            .or_else(|| self.replicas.iter().copied().find(is_eligible));
         if clean.is_some() {
             return Elected { leader: clean, unclean: false };
         }
-        let anyone = || old.replicas.iter().copied().find(|&id| may_lead(id));
+        let anyone = || self.replicas.iter().copied().find(|&id| may_lead(id));
         if self.rules.election() == Election::Anyone {
             return Elected { leader: anyone(), unclean: false };
         }

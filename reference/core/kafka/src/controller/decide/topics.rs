@@ -161,15 +161,8 @@ impl Decision<'_> {
     /// and at least one that can lead.
     fn check_assignments(&self, assignments: &[Vec<NodeId>], factor: usize) -> Result<(), ControllerError> {
         for (index, replicas) in assignments.iter().enumerate() {
-            let unknown = replicas.iter().find(|&&id| self.image.broker(id).is_none());
-            // This search is short only if all the brokers are registered.
-            let twice = || (1..replicas.len()).find(|&at| replicas[..at].contains(&replicas[at]));
-            let message = if replicas.is_empty() {
-                format!("assignment {index} names no replica")
-            } else if let Some(id) = unknown {
-                format!("assignment {index} names broker {}, which is not registered", id.0)
-            } else if let Some(at) = twice() {
-                format!("assignment {index} names broker {} twice", replicas[at].0)
+            let message = if let Some(fault) = self.fault_of_replicas(replicas) {
+                format!("assignment {index} {fault}")
             } else if replicas.len() != factor {
                 format!("assignment {index} names {} replicas, others {factor}", replicas.len())
             } else if !replicas.iter().any(|&id| self.is_active(id)) {
@@ -183,6 +176,19 @@ impl Decision<'_> {
             return Err(error(ControllerError::INVALID_REPLICA_ASSIGNMENT, message));
         }
         Ok(())
+    }
+
+    /// Why these are not distinct, registered brokers.
+    pub(super) fn fault_of_replicas(&self, replicas: &[NodeId]) -> Option<String> {
+        if replicas.is_empty() {
+            return Some("names no replica".into());
+        }
+        if let Some(id) = replicas.iter().find(|&&id| self.image.broker(id).is_none()) {
+            return Some(format!("names broker {}, which is not registered", id.0));
+        }
+        // This search is short only if all the brokers are registered.
+        let twice = (1..replicas.len()).find(|&at| replicas[..at].contains(&replicas[at]))?;
+        Some(format!("names broker {} twice", replicas[twice].0))
     }
 
     fn is_active(&self, id: NodeId) -> bool {
