@@ -189,6 +189,9 @@ trait Workload: Sized {
         Ok(())
     }
 
+    /// Called before a sequence of faults. Starts a limited amount of work that they are to interrupt.
+    fn begin_faults(&self) {}
+
     /// Called after the last fault. The clients stop causing trouble of their own.
     fn end_faults(&self) {}
 

@@ -130,6 +130,9 @@ pub(super) async fn run<W: Workload>(
                 schedule.nemesis.add_rule(W::SLOW_REPLICATION)?;
                 schedule.wait(600).await?;
             }
+            if sequence != Sequence::LostDisk {
+                workload.begin_faults();
+            }
             schedule.play(sequence).await?;
         }
         schedule.nemesis.repair()?;

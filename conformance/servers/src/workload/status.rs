@@ -45,6 +45,11 @@ impl Statuses {
         handle
     }
 
+    /// Lets a client be idle or fail for any time.
+    pub(super) fn exempt(&self, client: &str) {
+        lock(&self.0).clients.remove(client);
+    }
+
     pub(super) fn succeeded(&self, client: &str) {
         let mut shared = lock(&self.0);
         let Some(status) = shared.clients.get_mut(client) else { return };

@@ -19,8 +19,8 @@ use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
-    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, members, minority, retention,
-    scripts, settling, transactions,
+    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, members, minority, reassignments,
+    retention, scripts, settling, transactions,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -50,6 +50,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     let (mut client, partitions) = (kafka.client("final"), kafka.partitions.to_vec());
     client.reads_committed = kafka.shared.support().transactions;
     let mut ending = Ending { kafka, nemesis, client, partitions, led: BTreeSet::new() };
+    reassignments::finish(&ending.kafka, ending.nemesis).await?;
     ending.kafka.move_leaders().await;
     settling::run(&ending.kafka, ending.nemesis).await?;
     ending.kafka.writers.values().for_each(tokio::task::AbortHandle::abort);

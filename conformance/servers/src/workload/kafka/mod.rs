@@ -14,6 +14,7 @@ mod minority;
 mod producers;
 mod read_committed;
 mod readers;
+mod reassignments;
 mod retention;
 mod scripts;
 mod sessions;
@@ -33,6 +34,7 @@ use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_wire::Uuid;
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -82,6 +84,8 @@ struct Shared {
     /// Set when the last member of [`CONSUMER_GROUP`] is to subscribe to the idle topic too.
     adds_topic: AtomicBool,
     support: OnceLock<Support>,
+    /// Notified when a sequence of faults begins, and after the last.
+    faults: Notify,
 }
 
 impl Shared {
@@ -103,6 +107,7 @@ pub(super) struct Kafka {
     readers: BTreeMap<String, AbortHandle>,
     /// The partitions' ends at an earlier time.
     ends: Mutex<(Instant, Vec<i64>)>,
+    movable: Vec<reassignments::Movable>,
 }
 
 impl Kafka {
@@ -323,6 +328,7 @@ impl Workload for Kafka {
             is_ending: AtomicBool::new(false),
             adds_topic: AtomicBool::new(false),
             support: OnceLock::new(),
+            faults: Notify::new(),
         };
         let mut kafka = Self {
             shared: Arc::new(shared),
@@ -331,6 +337,7 @@ impl Workload for Kafka {
             writers: BTreeMap::new(),
             readers: BTreeMap::new(),
             ends: Mutex::new((Instant::now(), Vec::new())),
+            movable: Vec::new(),
         };
         for node in kafka.shared.context.nodes() {
             kafka.spawn(format!("metadata-{node}"), false, |client| view::poll(client, node));
@@ -343,6 +350,7 @@ impl Workload for Kafka {
         let support = support::find(&mut kafka.client("init"), nemesis, &kafka.partitions).await?;
         kafka.shared.support.get_or_init(|| support);
         kafka.spawn_clients();
+        reassignments::start(&mut kafka).await;
         Ok(kafka)
     }
 
@@ -366,8 +374,13 @@ impl Workload for Kafka {
         producers.map(|(name, _)| name).chain(committers).collect()
     }
 
+    fn begin_faults(&self) {
+        self.shared.faults.notify_waiters();
+    }
+
     fn end_faults(&self) {
         self.shared.is_ending.store(true, Relaxed);
+        self.shared.faults.notify_one();
     }
 
     fn sends(&self, cause: Cause) -> bool {

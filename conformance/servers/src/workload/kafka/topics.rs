@@ -32,6 +32,10 @@ const ONE_SEGMENT: &str = "one-segment";
 /// The topic that gets a batch only every few seconds. Most of its leader epochs are empty, and no later write makes up for a missed step.
 pub(super) const IDLE: &str = "idle";
 
+/// The topics that can be written with one replica, and only with all.
+pub(super) const MIN_ISR_1: &str = "min-isr-1";
+pub(super) const MIN_ISR_ALL: &str = "min-isr-all";
+
 const MIN_ISR: &str = "min.insync.replicas";
 
 /// Settings under which a leader changes the batches that it appends.
@@ -284,12 +288,12 @@ pub(super) async fn create(
         (IDLE, 2, most, quorum, Policy::Nothing, None),
     ];
     if size > 1 {
-        wanted.push(("min-isr-1", 2, most, 1, Policy::Nothing, None));
+        wanted.push((MIN_ISR_1, 2, most, 1, Policy::Nothing, None));
         wanted.push(("unclean", 2, 2, 1, Policy::Unclean, Some(("unclean.leader.election.enable", "true"))));
     }
     // One lost node takes this one below its minimum, and leaves a controller to shrink its ISR.
     if size > 2 {
-        wanted.push(("min-isr-all", 2, 2, 2, Policy::Nothing, None));
+        wanted.push((MIN_ISR_ALL, 2, 2, 2, Policy::Nothing, None));
     }
     if size > 1 && !context.has_wipes {
         wanted.push(("single", 1, 1, 1, Policy::Nothing, None));

@@ -18,7 +18,7 @@ use crate::workload::schedule::MAIN_ROLE;
 
 pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-const INTERNAL_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC];
+pub(super) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC];
 
 /// The interval between two Metadata requests to a node.
 const POLL: Duration = Duration::from_millis(100);
