@@ -62,6 +62,9 @@ pub(crate) enum Subcommand {
     /// Check one model or all exhaustively, and show counterexamples
     #[command(after_help = CHECK_EXAMPLES)]
     Check(Box<CheckArguments>),
+    /// Replay an ITF trace or a stored counterexample, and say what went wrong
+    #[command(after_help = EXPLAIN_EXAMPLES)]
+    Explain(Box<ExplainArguments>),
     /// List the models, or the bounds, rules and flaws of one
     Models {
         /// The model

@@ -15,18 +15,16 @@ use highwater_conformance_suite::counterexample;
 use highwater_model::catalogue;
 use highwater_model::check::{Checkpoints, Observer, Options, Peers, Verdict};
 use highwater_model::family::{
-    Entry, Family, Planned, Report, Request, RunReport, RunScale, Searches, Switch,
+    Entry, Execution, Family, Planned, Report, Request, RunReport, RunScale, Searches, Switch,
 };
 use highwater_model::kraft::Kraft;
-use highwater_model::trace::layout::Frame;
-use highwater_model::trace::{Story, html, svg};
 
 use self::terminal::{Detail, format_run, summary};
 use crate::arguments::{CheckArguments, Saving, SearchChoice};
 use crate::features::Feature;
 use crate::output::{self, Exit, Failure, Sink};
 use crate::progress::Shown;
-use crate::{searching, specifications};
+use crate::{explain, searching, specifications};
 
 /// The plan's name for the search that can be distributed and checkpointed.
 const SAFETY: &str = "safety";
@@ -41,6 +39,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     let options = Options { symmetry: !arguments.no_symmetry, ..searching::options(&arguments.resources)? };
     let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
     let (mut report, mut represented) = (Report { runs: Vec::new() }, Vec::new());
+    let mut executions = Vec::new();
     for search in &planned {
         let shown = Shown::new(format!("{} {}", search.model(), search.search()))
             .spilling(spill)
@@ -55,26 +54,31 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         // A search that ended early has not expanded all of its orbits.
         let counted = shown.represented().map(|states| states.load(Relaxed));
         let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
+        let execution = Execution::of_run(&run).transpose()?;
         if !sinks.takes_stdout() {
-            output::print_styled(&format_run(&run, counted, Detail::of(arguments)))?;
+            output::print_styled(&format_run(&run, execution.as_ref(), counted, Detail::of(arguments)))?;
         }
+        executions.push(execution);
         represented.push(counted);
         report.runs.push(run);
         if searching::interrupted() {
             break;
         }
     }
-    sinks.write(&report, &represented, planned.len())?;
-    #[cfg(feature = "suite")]
+    sinks.write(&report, &executions, &represented, planned.len())?;
     if let Some(sink) = &sinks.scenario {
-        let request = request(arguments)?;
-        match counterexample::seek(&request, &Options { observer: None, ..options }) {
-            Ok(scenario) => sink.write(&scenario.to_string())?,
-            Err(_) if report.verdict() == Verdict::Holds => {
-                sink.leave("there is no counterexample to write")?;
+        let scenario = match executions.iter().flatten().next() {
+            None => Err("there is no counterexample to write".to_owned()),
+            // The model kraft is also a target, so its counterexamples are played before they are written.
+            #[cfg(feature = "suite")]
+            Some(run) if run.story.model == Kraft::NAME && report.verdict() == Verdict::Violated => {
+                counterexample::seek(&request(arguments)?, &Options { observer: None, ..options }).map(
+                    |scenario| format!("{}{scenario}", highwater_model::scenario::comments(&run.explanation)),
+                )
             }
-            Err(because) => sink.leave(&because)?,
-        }
+            Some(run) => run.scenario().map_err(|error| error.0),
+        };
+        scenario.map_or_else(|because| sink.leave(&because), |text| sink.write(&text))?;
     }
     qualify(&report, &planned, &sinks)?;
     if !sinks.takes_stdout() {
@@ -151,7 +155,11 @@ fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
 /// Plans the searches. All validation happens here, before the first one starts.
 fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
     for (flag, is_given, feature) in [
-        ("--scenario", arguments.scenario.is_some(), Feature::Suite),
+        (
+            "--scenario",
+            arguments.scenario.is_some() && arguments.model.as_deref() == Some(Kraft::NAME),
+            Feature::Suite,
+        ),
         ("--processes", arguments.sharing.processes.is_some(), Feature::Full),
         ("--hosts", arguments.sharing.hosts.is_some(), Feature::Full),
     ] {
@@ -160,13 +168,6 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
         }
     }
     let request = request(arguments)?;
-    if let (Some(model), Some(_)) = (&arguments.model, &arguments.scenario)
-        && model != Kraft::NAME
-    {
-        return Err(Failure::usage(format!(
-            "--scenario: counterexamples of {model} cannot be written as scenarios; only kraft is supported"
-        )));
-    }
     let mut models = models(arguments)?;
     if let (None, Switch::Flaw(id)) = (&arguments.model, &request.switch) {
         models.retain(|model| searching::has_flaw(*model, id));
@@ -210,31 +211,39 @@ struct Sinks {
     junit: Option<Sink>,
     svg: Option<Sink>,
     html: Option<Sink>,
+    itf: Option<Sink>,
     scenario: Option<Sink>,
 }
 
 impl Sinks {
     fn open(arguments: &CheckArguments) -> Result<Self, Failure> {
-        let [json, junit, svg, html, scenario] = output::open_all([
+        let [json, junit, svg, html, itf, scenario] = output::open_all([
             ("--json", &arguments.json),
             ("--junit", &arguments.junit),
             ("--svg", &arguments.svg),
             ("--html", &arguments.html),
+            ("--itf", &arguments.itf),
             ("--scenario", &arguments.scenario),
         ])?;
-        Ok(Self { json, junit, svg, html, scenario })
+        Ok(Self { json, junit, svg, html, itf, scenario })
     }
 
     fn takes_stdout(&self) -> bool {
-        [&self.json, &self.junit, &self.svg, &self.html, &self.scenario]
+        [&self.json, &self.junit, &self.svg, &self.html, &self.itf, &self.scenario]
             .into_iter()
             .flatten()
             .any(Sink::is_stdout)
     }
 
-    fn write(&self, report: &Report, represented: &[Option<u64>], planned: usize) -> Result<(), Failure> {
+    fn write(
+        &self,
+        report: &Report,
+        executions: &[Option<Execution>],
+        represented: &[Option<u64>],
+        planned: usize,
+    ) -> Result<(), Failure> {
         if let Some(sink) = &self.junit {
-            sink.write(&junit::render(report, planned)?)?;
+            sink.write(&junit::render(report, executions, planned)?)?;
         }
         if let Some(sink) = &self.json {
             // `RunReport` is exhaustive, so the count is added to its JSON.
@@ -244,17 +253,16 @@ impl Sinks {
                     json["runs"][run]["represented"] = states.into();
                 }
             }
+            for (run, execution) in executions.iter().enumerate() {
+                if let Some(execution) = execution {
+                    json["runs"][run]["counterexample"] = explain::story_json(execution);
+                }
+            }
             sink.write(&format!("{json:#}\n"))?;
         }
-        let story = report.runs.iter().find_map(|run| run.counterexample.as_ref());
-        let picture = |story: &Story| svg::render(story, &Frame::default());
-        for (sink, render) in [(&self.svg, picture as fn(&Story) -> String), (&self.html, html::render)] {
-            match (sink, story) {
-                (None, _) => {}
-                (Some(sink), Some(story)) => sink.write(&render(story))?,
-                (Some(sink), None) => sink.leave("there is no counterexample to draw")?,
-            }
-        }
-        Ok(())
+        explain::write(
+            executions.iter().flatten().next(),
+            [&self.svg, &self.html, &self.itf].map(Option::as_ref),
+        )
     }
 }

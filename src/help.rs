@@ -8,7 +8,11 @@ use crate::features::Feature;
 
 /// Each group's heading, the feature that compiles it in, and its subcommands.
 const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
-    ("Protocol engineers: check the models", None, &["check", "models", "flaws", "rules", "explore"]),
+    (
+        "Protocol engineers: check the models",
+        None,
+        &["check", "explain", "models", "flaws", "rules", "explore"],
+    ),
     (
         "Implementers: test a system",
         Some(Feature::Suite),

@@ -20,6 +20,7 @@ mod conformance;
 #[cfg(feature = "full")]
 mod coordination;
 mod documentation;
+mod explain;
 mod explore;
 mod features;
 mod flaws;
@@ -79,6 +80,7 @@ fn main() -> ExitCode {
     };
     let result = match &arguments.subcommand {
         Subcommand::Check(arguments) => check::run(arguments),
+        Subcommand::Explain(arguments) => explain::run(arguments),
         Subcommand::Flaws(arguments) => flaws::run(arguments),
         Subcommand::Models { model } => models::run(model.as_deref()),
         Subcommand::Rules(arguments) => rules::run(arguments),

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use highwater_conformance_suite::admission::{Event, Seen, Trace};
 use highwater_conformance_suite::report::terminal;
-use highwater_conformance_suite::results::quoted;
+use highwater_conformance_suite::results::{CaseReport, quoted};
 use highwater_conformance_suite::scenario;
 use highwater_conformance_suite::suite::{self, Item, Options};
 use highwater_conformance_suite::targets::Capability;
+use highwater_model::trace::explain::Explanation;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{html as page, svg, text};
 
@@ -19,6 +20,16 @@ use crate::{input, targets};
 pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     let path = &arguments.scenario;
     let text = read(path)?;
+    if text.trim_start().starts_with('{')
+        && text.contains("\"vars\"")
+        && text.contains("\"states\"")
+        && !text.contains("\"steps\"")
+    {
+        return Err(Failure::usage(format!(
+            "{}: is an ITF trace; `highwater explain` replays it, and its --scenario converts it",
+            path.display()
+        )));
+    }
     let scenario =
         scenario::read(&text).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     let target = targets::open(&arguments.on)?;
@@ -53,11 +64,12 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     let report = report
         .map_err(|error| Failure::usage(format!("--target {}: cannot be reached: {error}", target.name)))?;
     let Some(case) = report.cases.first() else { return Ok(Exit::Incomplete) };
+    let explanation = explanation(case);
     let sinks = [&json, &svg, &html, &events];
     if !sinks.into_iter().flatten().any(|sink| sink.is_stdout()) {
         let mut output = String::new();
         if let Some(story) = case.story.as_ref().filter(|_| arguments.trace || case.failure.is_some()) {
-            output.push_str(&text::render(story, &output::text_style()));
+            output.push_str(&text::render_explained(story, &explanation, &output::text_style()));
             output.push('\n');
         }
         if case.failure.is_some() || case.because.is_some() {
@@ -93,12 +105,20 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     for (sink, is_picture) in [(&svg, true), (&html, false)] {
         match (sink, &case.story) {
             (None, _) => {}
-            (Some(sink), Some(story)) if is_picture => sink.write(&svg::render(story, &Frame::default()))?,
-            (Some(sink), Some(story)) => sink.write(&page::render(story))?,
+            (Some(sink), Some(story)) if is_picture => {
+                sink.write(&svg::render_explained(story, &explanation, &Frame::default()))?
+            }
+            (Some(sink), Some(story)) => sink.write(&page::render_explained(story, &explanation))?,
             (Some(sink), None) => sink.leave("nothing was played, so there is nothing to draw")?,
         }
     }
     Ok(exit(report.outcome))
+}
+
+/// What a case's story says of its failure, if it has one.
+pub(crate) fn explanation(case: &CaseReport) -> Explanation {
+    let failed = case.story.as_ref().zip(case.failure.as_ref());
+    failed.map(|(story, failure)| Explanation::of_failure(story, &failure.found)).unwrap_or_default()
 }
 
 /// The scenario's name, taken from its file name.

@@ -10,12 +10,15 @@
 //!    [`zk_controller`]; [`kip320`] is a benchmark. The two ZooKeeper models share [`coordination`], [`kraft`] and
 //!    [`raft`] share [`voting`], and their variants with changing voters share [`reconfig`]. [`slots`] holds
 //!    messages in flight, and [`orders`] supports symmetry reduction.
-//! 4. [`trace`]: a counterexample as a story, rendered as text, JSON, SVG or HTML.
+//! 4. [`trace`]: a counterexample as a story, rendered as text, JSON, SVG, HTML or ITF. [`family::Execution`]
+//!    replays and explains one.
 //!
 //! **Invariants.** The models do not use tokio, files, sockets or clocks. A model reads only rules, never
 //! flaws. A bound is a parameter of the model, never a cap on the search. Nothing here prints.
 
 pub mod family;
+#[doc(hidden)]
+pub mod scenario;
 
 pub use family::catalogue;
 #[doc(inline)]

@@ -63,7 +63,10 @@ pub(crate) struct CheckArguments {
     /// Write the counterexample as one self-contained HTML page
     #[arg(long, value_name = "FILE", requires = "model")]
     pub(crate) html: Option<PathBuf>,
-    /// Write a counterexample of kraft as a scenario, for `replay` on any target; `-` is standard output
+    /// Write the counterexample as an ITF trace, for Quint's and Apalache's tools; `explain` reads it back
+    #[arg(long, value_name = "FILE", requires = "model")]
+    pub(crate) itf: Option<PathBuf>,
+    /// Write the counterexample as a scenario, for `replay` on another system; `-` is standard output
     #[arg(long, value_name = "FILE", requires = "model")]
     pub(crate) scenario: Option<PathBuf>,
     // These come last, because their headings apply to everything after them.
@@ -71,6 +74,42 @@ pub(crate) struct CheckArguments {
     pub(crate) sharing: Sharing,
     #[command(flatten)]
     pub(crate) saving: Saving,
+}
+
+pub(super) const EXPLAIN_EXAMPLES: &str = "\
+Examples:
+  highwater check kraft --flaw A01 --itf f.itf.json   write a trace
+  highwater explain f.itf.json --svg f.svg            replay it, explain it and draw it
+  highwater explain report.json --itf -               convert a report of `check --json`
+  highwater explain quint.itf.json --html f.html      step through a trace of Quint or Apalache";
+
+#[derive(Debug, Args)]
+#[command(mut_arg("flaw", |flaw| flaw.requires("model")))]
+// A run has its own first state.
+#[command(mut_arg("from", |from| from.hide(true).conflicts_with("file")))]
+pub(crate) struct ExplainArguments {
+    /// An ITF trace, or a report of `check --json`; `-` is standard input
+    pub(crate) file: PathBuf,
+    /// Replay on this model, with the rules and bounds given here in place of those in the file
+    #[arg(long, value_parser = model_names())]
+    pub(crate) model: Option<String>,
+    #[command(flatten)]
+    pub(crate) shape: Shape,
+    /// Write the run and its explanation as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write the run as an SVG space-time diagram
+    #[arg(long, value_name = "FILE")]
+    pub(crate) svg: Option<PathBuf>,
+    /// Write the run as one self-contained HTML page
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
+    /// Write the run as an ITF trace
+    #[arg(long, value_name = "FILE")]
+    pub(crate) itf: Option<PathBuf>,
+    /// Write the run as a scenario, for `replay` on another system
+    #[arg(long, value_name = "FILE")]
+    pub(crate) scenario: Option<PathBuf>,
 }
 
 /// Which variant of a model is checked.

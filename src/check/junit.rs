@@ -1,6 +1,6 @@
 //! A report of `check` as JUnit XML: one test suite per search, one test case per property.
 
-use highwater_model::family::Report;
+use highwater_model::family::{Execution, Report};
 use highwater_model::trace::junit;
 use quick_junit::{NonSuccessKind, Report as Document, TestCase, TestCaseStatus, TestSuite};
 
@@ -9,7 +9,11 @@ use crate::output::Failure;
 
 /// Renders the XML. It reports an error if there are fewer runs than `planned`, and for each property that an
 /// incomplete search left undecided.
-pub(super) fn render(report: &Report, planned: usize) -> Result<String, Failure> {
+pub(super) fn render(
+    report: &Report,
+    executions: &[Option<Execution>],
+    planned: usize,
+) -> Result<String, Failure> {
     let mut document = Document::new("highwater check");
     for (index, run) in report.runs.iter().enumerate() {
         let reason = run.cut.map_or("the search ended before deciding it", cut_reason);
@@ -18,7 +22,8 @@ pub(super) fn render(report: &Report, planned: usize) -> Result<String, Failure>
         if report.runs[..index].iter().any(|first| first.model == run.model && first.search == run.search) {
             run.search.push_str("-2");
         }
-        document.add_test_suite(junit::suite(&run, reason, run.counterexample.as_slice()));
+        let story = executions[index].as_ref().map(|execution| (&execution.story, &execution.explanation));
+        document.add_test_suite(junit::suite_explained(&run, reason, story.as_slice()));
     }
     if report.runs.len() < planned {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);

@@ -2,7 +2,7 @@
 
 use bytesize::ByteSize;
 use highwater_model::check::{Options, Peers};
-use highwater_model::family::{Planned, Report};
+use highwater_model::family::{Execution, Planned, Report};
 
 use super::terminal::{Detail, format_run, summary};
 use super::{SAFETY, Sinks, checkpoints, qualify, run_in, spill};
@@ -50,14 +50,15 @@ pub(super) fn run(
         return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));
     }
     let report = Report { runs: vec![run?] };
+    let execution = Execution::of_run(&report.runs[0]).transpose()?;
     if !sinks.takes_stdout() {
-        output::print_styled(&format_run(&report.runs[0], None, Detail::of(arguments)))?;
+        output::print_styled(&format_run(&report.runs[0], execution.as_ref(), None, Detail::of(arguments)))?;
     }
     qualify(&report, planned, &sinks)?;
     if !sinks.takes_stdout() {
         output::print(&summary(&report, 1))?;
     }
-    sinks.write(&report, &[], 1)?;
+    sinks.write(&report, &[execution], &[], 1)?;
     output::say(&format!("this process sent {} to the others", ByteSize(flow.sent_bytes())));
     if let Some(lost) = flow.lost() {
         output::complain(&lost.to_string());

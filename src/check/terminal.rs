@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use bytesize::ByteSize;
 use highwater_model::catalogue;
 use highwater_model::check::{Cut, DEADLOCK, PropertyVerdict, Verdict};
-use highwater_model::family::{PropertyReport, Report, RunReport};
+use highwater_model::family::{Execution, PropertyReport, Report, RunReport};
 use highwater_model::trace::text;
 use indicatif::HumanCount;
 
@@ -41,7 +41,12 @@ impl Detail {
 }
 
 /// Formats one run for the terminal.
-pub(super) fn format_run(run: &RunReport, represented: Option<u64>, detail: Detail) -> String {
+pub(super) fn format_run(
+    run: &RunReport,
+    execution: Option<&Execution>,
+    represented: Option<u64>,
+    detail: Detail,
+) -> String {
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
     let granularity =
         if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
@@ -59,9 +64,9 @@ pub(super) fn format_run(run: &RunReport, represented: Option<u64>, detail: Deta
         let states = HumanCount(run.unique).to_string();
         return format!("{heading} {states:>11} states {:>5.1} s  {bounds}\n{unreached}", run.seconds);
     }
-    let story = run.counterexample.as_ref();
-    let story =
-        story.map_or(String::new(), |story| format!("\n{}", text::render(story, &output::text_style())));
+    let story = execution.map_or(String::new(), |Execution { story, explanation, .. }| {
+        format!("\n{}", text::render_explained(story, explanation, &output::text_style()))
+    });
     format!("{heading}\n  {bounds}\n{}{}{unreached}{story}\n", statistics(run, represented), properties(run))
 }
 

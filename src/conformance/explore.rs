@@ -163,8 +163,11 @@ impl Files {
             (Some(sink), None) => sink.leave("no schedule fails, so there is no scenario")?,
             (None, _) => {}
         }
+        let explanation = shortest.map(crate::replay::explanation).unwrap_or_default();
         match (&self.svg, shortest.and_then(|case| case.story.as_ref())) {
-            (Some(sink), Some(story)) => sink.write(&svg::render(story, &Frame::default())),
+            (Some(sink), Some(story)) => {
+                sink.write(&svg::render_explained(story, &explanation, &Frame::default()))
+            }
             (Some(sink), None) => sink.leave("no failure was recorded, so there is nothing to draw"),
             (None, _) => Ok(()),
         }

@@ -86,10 +86,6 @@ fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw
     }
     let output = ends(1, &["check", "kraft", "--flaw", "E09", "--scenario", utf8(&file)]);
     contains(&output, &["cannot be written as a scenario"]);
-    contains(
-        &ends(2, &["check", "raft", "--flaw", "A01", "--scenario", utf8(&file)]),
-        &["counterexamples of raft cannot be written as scenarios"],
-    );
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod cluster;
 mod compare;
 mod conformance;
 mod coordination;
+mod explain;
 mod files;
 mod flags;
 mod formats;

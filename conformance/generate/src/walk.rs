@@ -2,15 +2,17 @@
 
 use std::hash::Hash;
 
+use highwater_conformance_suite::explore::domain;
+use highwater_conformance_suite::scenario::{Scenario, parse};
+pub(crate) use highwater_model::scenario::Transition;
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
-/// One step of a model.
-#[derive(Clone, Copy)]
-pub(crate) struct Transition<S, A> {
-    pub(crate) before: S,
-    pub(crate) action: A,
-    pub(crate) after: S,
+/// The scenario with this head and these lines as its steps.
+pub(crate) fn scenario(head: &Scenario, lines: &[String]) -> Result<Scenario, String> {
+    let text = format!("{head}\n{}", lines.join("\n"));
+    let parsed = parse(&text).map_err(|error| format!("{error} in\n{text}"))?;
+    Ok(domain::scenario(head, &parsed.steps.into_iter().map(|line| line.step).collect::<Vec<_>>()))
 }
 
 /// Returns a shortest path to each step that `is_new` accepts, searching at most `states_max` states breadth
@@ -33,12 +35,12 @@ pub(crate) fn shortest_walks<M: Model<State: Copy + Eq + Hash, Action: Copy>>(
         enabled(&before, &mut actions);
         for &action in &actions {
             let Some(after) = model.next_state(&before, action) else { continue };
-            let step = Transition { before, action, after };
+            let step = Transition::new(before, action, after);
             if is_new(&step) {
                 let (mut walk, mut at) = (vec![step], place);
                 while let (after, Some((parent, action))) = states[at] {
                     at = parent;
-                    walk.push(Transition { before: states[at].0, action, after });
+                    walk.push(Transition::new(states[at].0, action, after));
                 }
                 walk.reverse();
                 walks.push(walk);

@@ -1,7 +1,18 @@
 //! What the models' stories share.
+//!
+//! A note continues a sentence that starts with its lane's name, because explanations quote it so.
 
 use crate::check::{Spec, Walk};
 use crate::trace::{Event, Lane, LaneKind, Mark};
+
+/// The note on the step from which liveness is checked.
+pub(crate) const FAULTS_STOP: &str = "sees all faults stop";
+
+/// The note on a high watermark that changes.
+#[inline]
+pub(crate) fn moves(name: &str, from: u8, to: u8) -> String {
+    format!("moves its {name} {}from {from} to {to}", if to < from { "back " } else { "" })
+}
 
 /// Collects the events of one step. Each model's `story.rs` adds the methods for its own actions.
 pub(crate) struct Narrator<'a, M, S> {

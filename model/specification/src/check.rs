@@ -2,15 +2,16 @@
 
 use std::fs;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use highwater_stateright::story::Story;
+use highwater_stateright::story::{Story, itf};
 use highwater_stateright::{Checkable, Highwater, Results};
 use serde_json::Value;
 use stateright::{Checker, Expectation, HasDiscoveries};
 
+use crate::explain::{self, Switchable};
 use crate::walk;
 
 /// The exit codes of `highwater check`.
@@ -52,10 +53,10 @@ pub trait Specification: Checkable {
 #[command(next_help_heading = "Search")]
 pub(crate) struct Search {
     /// Use Stateright's own checker, without symmetry
-    #[arg(long, conflicts_with_all = ["walks", "timeout", "memory", "json", "svg", "html"])]
+    #[arg(long, conflicts_with_all = ["walks", "timeout", "memory", "json", "svg", "html", "itf"])]
     stateright: bool,
     /// Take this many random walks instead. Without a violation, the verdict is "sampled" and the exit code 3
-    #[arg(long, value_name = "N", conflicts_with_all = ["threads", "timeout", "memory", "json", "svg", "html"])]
+    #[arg(long, value_name = "N", conflicts_with_all = ["threads", "timeout", "memory", "json", "svg", "html", "itf"])]
     walks: Option<NonZeroUsize>,
     /// The seed of the first walk
     #[arg(long, value_name = "N", default_value_t = 1, requires = "walks")]
@@ -78,18 +79,18 @@ pub(crate) struct Search {
     /// Write the counterexample as a page to step through
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Write the counterexample as an ITF trace, for Quint's and Apalache's tools
+    #[arg(long, value_name = "FILE")]
+    itf: Option<PathBuf>,
 }
 
 impl Search {
     /// Checks each model until one does not pass. Each comes with the flags of its bounds. If a rule is switched off,
     /// `matters_at` has the bounds at which that is known to break a property.
-    pub(crate) fn run<M: Specification>(
-        &self,
-        models: Vec<(String, M)>,
-        matters_at: Option<String>,
-    ) -> Outcome {
+    pub(crate) fn run<M: Switchable>(&self, models: Vec<(String, M)>, matters_at: Option<String>) -> Outcome {
         // A bad path fails early, and a search that is killed leaves no earlier pass behind.
-        self.write_json("")?;
+        write("--json", self.json.as_deref(), "")?;
+        write("--itf", self.itf.as_deref(), "")?;
         let (mut report, mut verdict, mut json) = (String::new(), ExitCode::SUCCESS, Value::Null);
         for (bounds, model) in models {
             let has_liveness =
@@ -99,7 +100,7 @@ impl Search {
                     "this rule matters only for liveness, which --stateright and --walks cannot check; leave that flag out",
                 ));
             }
-            let (text, code) = self.check(model, &bounds, &mut json);
+            let (text, code) = self.check(model, &bounds, &mut json)?;
             report += &format!("bounds: {bounds}\n{text}");
             if let Some(known) = &matters_at
                 && [ExitCode::SUCCESS, INCOMPLETE.into()].contains(&code)
@@ -113,24 +114,18 @@ impl Search {
                 break;
             }
         }
-        self.write_json(&format!("{json:#}\n"))?;
+        write("--json", self.json.as_deref(), &format!("{json:#}\n"))?;
         Ok((report, verdict))
     }
 
-    fn write_json(&self, text: &str) -> Result<(), clap::Error> {
-        let Some(path) = &self.json else { return Ok(()) };
-        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, text));
-        written.map_err(|error| usage(format!("--json {}: cannot be written: {error}", path.display())))
-    }
-
-    fn check<M: Specification>(&self, model: M, bounds: &str, json: &mut Value) -> (String, ExitCode) {
+    fn check<M: Switchable>(&self, model: M, bounds: &str, json: &mut Value) -> Outcome {
         let threads =
             self.threads.or_else(|| std::thread::available_parallelism().ok()).map_or(1, usize::from);
         if let Some(walks) = self.walks {
-            return walk::report(&model, self.seed, walks.get());
+            return Ok(walk::report(&model, self.seed, walks.get()));
         }
         if self.stateright {
-            return with_stateright(model, threads);
+            return Ok(with_stateright(model, threads));
         }
         let mut search = model.highwater().name(M::NAME).threads(threads).symmetry_with(M::representative);
         search = search.redraw(M::redraw).memory_limit(u64::from(self.memory) << 30);
@@ -144,15 +139,42 @@ impl Search {
             search = search.html(path);
         }
         let done = search.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-        if self.json.is_some() {
-            add_search(json, done.results(), bounds);
+        let (mut results, mut explained) = (done.results().clone(), None);
+        if let Some(told) = done.results().counterexample().filter(|_| results.error().is_none())
+            && let Some(path) = done.discoveries().remove(told.claim.as_str())
+        {
+            let walk = explain::walk_of(path);
+            let story = Story {
+                kind: told.kind.clone(),
+                loop_to: told.loop_to,
+                ..explain::tell(done.model(), &walk, &told.claim)
+            };
+            let explanation = explain::explain(done.model(), &walk, &story);
+            write("--itf", self.itf.as_deref(), &itf::render(&story, &explanation, &Value::Null))?;
+            explained = Some((told.claim.as_str(), serde_json::json!(explanation)));
+            // The search has drawn the pictures without it.
+            results = results.explained(explanation);
+            write("--svg", self.svg.as_deref(), &results.svg().unwrap_or_default())?;
+            write("--html", self.html.as_deref(), &results.html().unwrap_or_default())?;
+        } else if let Some(path) = self.itf.as_ref().filter(|path| path.is_file() && !path.is_symlink()) {
+            fs::remove_file(path).map_err(|error| usage(format!("--itf {}: {error}", path.display())))?;
         }
-        (done.results().to_string(), done.results().exit_code())
+        if self.json.is_some() {
+            add_search(json, &results, bounds, explained.as_ref());
+        }
+        Ok((results.to_string(), results.exit_code()))
     }
 }
 
+fn write(flag: &str, path: Option<&Path>, text: &str) -> Result<(), clap::Error> {
+    let Some(path) = path else { return Ok(()) };
+    let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, text));
+    written.map_err(|error| usage(format!("{flag} {}: cannot be written: {error}", path.display())))
+}
+
 /// Adds a search's runs and stories to the report. The earlier searches have passed, so the verdict is this one's.
-fn add_search(report: &mut Value, results: &Results, flags: &str) {
+/// `explained` is a property, and the explanation of its counterexample.
+fn add_search(report: &mut Value, results: &Results, flags: &str, explained: Option<&(&str, Value)>) {
     let mut earlier = std::mem::replace(report, serde_json::to_value(results).expect("results are JSON"));
     let bounds = Value::from_iter(flags.split("--").skip(1).map(str::trim).map(|flag| {
         let (name, value) = flag.split_once(' ').unwrap_or((flag, "1"));
@@ -160,6 +182,11 @@ fn add_search(report: &mut Value, results: &Results, flags: &str) {
     }));
     for run in report["runs"].as_array_mut().into_iter().flatten() {
         run["bounds"] = bounds.clone();
+        if let Some((_, explanation)) =
+            explained.filter(|(property, _)| run["counterexample"]["claim"] == *property)
+        {
+            run["counterexample"]["explanation"] = explanation.clone();
+        }
     }
     for key in ["runs", "stories"] {
         if let (Value::Array(earlier), Value::Array(all)) = (earlier[key].take(), &mut report[key]) {
@@ -168,12 +195,12 @@ fn add_search(report: &mut Value, results: &Results, flags: &str) {
     }
 }
 
-fn with_stateright<M: Specification>(model: M, threads: usize) -> (String, ExitCode) {
+fn with_stateright<M: Switchable>(model: M, threads: usize) -> (String, ExitCode) {
     let done = model.checker().threads(threads).finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let (witnesses, claims): (Vec<_>, Vec<_>) =
         done.model().properties().into_iter().partition(|one| one.expectation == Expectation::Sometimes);
     if let Some((name, path)) = claims.iter().find_map(|one| Some((one.name, done.discovery(one.name)?))) {
-        return (walk::violation(done.model(), name, &path.into_actions()), VIOLATED.into());
+        return (walk::violation(done.model(), name, &explain::walk_of(path)), VIOLATED.into());
     }
     match witnesses.iter().find(|one| done.discovery(one.name).is_none()) {
         Some(one) => (format!("{}: VIOLATED: no state has {}\n", M::NAME, one.name), VIOLATED.into()),

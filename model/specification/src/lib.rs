@@ -6,6 +6,7 @@
 #[doc(hidden)]
 pub mod check;
 mod compaction;
+mod explain;
 mod groups;
 #[doc(hidden)]
 pub mod isr;

@@ -6,7 +6,8 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use highwater_stateright::story::Story;
 use stateright::{Model, Property};
 
-use crate::check::{Outcome, Search, Specification, usage};
+use crate::check::{Outcome, Search, usage};
+use crate::explain::Switchable;
 
 /// The value of `--rules`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -82,7 +83,7 @@ pub(crate) struct Invariant<M: Model> {
 }
 
 /// What `Options` needs of a specification.
-pub(crate) trait Tables: Specification {
+pub(crate) trait Tables: Switchable {
     type Rule: Copy;
     type Given: Given;
 

@@ -8,6 +8,7 @@ use fastrand::Rng;
 use stateright::{Expectation, Model};
 
 use crate::check::{INCOMPLETE, Specification, VIOLATED};
+use crate::explain::{Switchable, explain, tell};
 
 const STEPS_MAX: usize = 300;
 
@@ -49,38 +50,43 @@ pub fn walk<M: Specification>(model: &M, seed: u64) -> Walk<M> {
 }
 
 /// Leaves out actions for as long as the rest still ends in a bad state.
-fn shrink<M: Specification>(model: &M, walk: &Walk<M>, is_bad: impl Fn(&M::State) -> bool) -> Vec<M::Action> {
-    let replay = |actions: &[M::Action]| {
-        let (mut state, mut taken, mut actions) = (walk.start.clone(), Vec::new(), actions.iter());
+fn shrink<M: Specification>(model: &M, walk: &Walk<M>, is_bad: impl Fn(&M::State) -> bool) -> Walk<M> {
+    let replay = |steps: &[(M::Action, M::State)]| {
+        let (mut state, mut taken, mut actions) =
+            (walk.start.clone(), Vec::new(), steps.iter().map(|(action, _)| action));
         while !is_bad(&state) {
             let (action, mut enabled) = (actions.next()?, Vec::new());
             model.actions(&state, &mut enabled);
             let next = enabled.contains(action).then(|| model.next_state(&state, action.clone())).flatten();
             if let Some(next) = next.filter(|next| model.within_boundary(next)) {
                 state = next;
-                taken.push(action.clone());
+                taken.push((action.clone(), state.clone()));
             }
         }
         Some(taken)
     };
-    let mut actions: Vec<_> = walk.steps.iter().map(|(action, _)| action.clone()).collect();
+    let mut steps = walk.steps.clone();
     while let Some(shorter) =
-        (0..actions.len()).rev().find_map(|at| replay(&[&actions[..at], &actions[at + 1..]].concat()))
+        (0..steps.len()).rev().find_map(|at| replay(&[&steps[..at], &steps[at + 1..]].concat()))
     {
-        actions = shorter;
+        steps = shorter;
     }
-    actions
+    Walk { start: walk.start.clone(), steps }
 }
 
-pub(crate) fn violation<M: Specification>(model: &M, property: &str, actions: &[M::Action]) -> String {
-    let steps: Vec<String> = (1..)
-        .zip(actions)
-        .map(|(number, action)| format!("{number:>4}. {}\n", model.format_action(action)))
-        .collect();
-    format!("{}: VIOLATED: {property}\n{}", M::NAME, steps.concat())
+pub(crate) fn violation<M: Switchable>(model: &M, property: &str, walk: &Walk<M>) -> String {
+    let explanation = explain(model, walk, &tell(model, walk, property));
+    let mut lines: Vec<String> =
+        explanation.summary.iter().map(|sentence| format!("  {sentence}\n")).collect();
+    for (number, (action, _)) in (1..).zip(&walk.steps) {
+        let is_forbidden = explanation.forbidden.as_ref().is_some_and(|forbidden| forbidden.step == number);
+        let mark = if is_forbidden { "  ✗ forbidden" } else { "" };
+        lines.push(format!("{number:>4}. {}{mark}\n", model.format_action(action)));
+    }
+    format!("{}: VIOLATED: {property}\n{}", M::NAME, lines.concat())
 }
 
-pub(crate) fn report<M: Specification>(model: &M, first_seed: u64, walks: usize) -> (String, ExitCode) {
+pub(crate) fn report<M: Switchable>(model: &M, first_seed: u64, walks: usize) -> (String, ExitCode) {
     let (properties, mut steps, mut reached) = (model.properties(), 0, BTreeMap::<&str, usize>::new());
     for seed in (0..walks as u64).map(|number| first_seed.wrapping_add(number)) {
         let walk = walk(model, seed);

@@ -401,7 +401,7 @@ fn seeded<F: Family>(model: F, from: Option<&str>) -> Result<F, Usage> {
 }
 
 /// The command that repeats a request.
-fn command_line<F: Family>(request: &Request) -> String {
+pub(super) fn command_line<F: Family>(request: &Request) -> String {
     let mut words = vec!["highwater check".to_owned(), F::NAME.to_owned()];
     match &request.switch {
         Switch::Nothing => {}
@@ -576,7 +576,9 @@ impl<F: Family> Run<F> {
     }
 
     fn story(&self, outcome: &PropertyOutcome<F>) -> Option<Story> {
-        let walk = outcome.walk.as_ref()?;
+        let found = outcome.walk.as_ref()?;
+        let reordered = self.model.reordered(found);
+        let walk = reordered.as_ref().unwrap_or(found);
         let heading = Heading {
             model: F::NAME.to_owned(),
             switched: self.switched.clone(),
@@ -592,7 +594,7 @@ impl<F: Family> Run<F> {
     }
 }
 
-fn summary_of<F: Family>(model: &F, property: &str) -> &'static str {
+pub(super) fn summary_of<F: Family>(model: &F, property: &str) -> &'static str {
     let properties = model.claims();
     properties
         .iter()

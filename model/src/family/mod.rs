@@ -12,11 +12,14 @@
 
 mod catalogue;
 mod entry;
+mod execution;
 mod matrix;
+pub(crate) mod replay;
 mod request;
 
 pub use catalogue::{catalogue, find};
 pub use entry::{BoundCard, Card, Entry, FlawCard, Planned, PropertyCard, RuleCard};
+pub use execution::Execution;
 pub use highwater_protocols::family::{Bound, Break, Control, Family, Flaw, Granularity, Rule, Scale};
 pub use highwater_story::report::{PropertyReport, Report, RunReport};
 pub use matrix::{Broken, ControlReport, FlawReport, Kept};

@@ -31,6 +31,7 @@ mod subject;
 mod tests;
 
 pub use builder::{AnyModel, Builder};
+pub use draw::itf_value;
 pub use highwater_search::{Progress, Verdict};
 #[doc(no_inline)]
 pub use highwater_story as story;

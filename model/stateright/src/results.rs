@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use highwater_search::{Cut, PropertyVerdict, Verdict};
+use highwater_story::explain::Explanation;
 use highwater_story::layout::Frame;
 use highwater_story::report::RunReport;
 use highwater_story::text::{self, TextStyle};
@@ -68,6 +69,9 @@ pub struct Results {
     error_story: Option<Story>,
     runs: Vec<RunReport>,
     stories: Vec<Story>,
+    /// Of the counterexample.
+    #[serde(skip)]
+    explanation: Explanation,
 }
 
 impl Results {
@@ -81,6 +85,7 @@ impl Results {
             error_story: None,
             runs: Vec::new(),
             stories: Vec::new(),
+            explanation: Explanation::default(),
         }
     }
 
@@ -142,6 +147,12 @@ impl Results {
         self.error_story.as_ref().or_else(|| violations.min_by_key(|story| story.steps.len()))
     }
 
+    /// Shows `explanation` with the [counterexample](Results::counterexample), in the text, the diagram and the page.
+    #[must_use]
+    pub fn explained(self, explanation: Explanation) -> Self {
+        Self { explanation, ..self }
+    }
+
     /// The exit code, as for the `highwater` command: 0 if all properties hold, 1 if one is violated, 2 after
     /// an error, 3 if the search is incomplete.
     pub fn exit_code(&self) -> ExitCode {
@@ -182,12 +193,12 @@ impl Results {
 
     /// The [counterexample](Results::counterexample) as a diagram; for an actor model, a sequence diagram.
     pub fn svg(&self) -> Option<String> {
-        self.counterexample().map(|story| svg::render(story, &Frame::default()))
+        self.counterexample().map(|story| svg::render_explained(story, &self.explanation, &Frame::default()))
     }
 
     /// The [counterexample](Results::counterexample) as a page to step through.
     pub fn html(&self) -> Option<String> {
-        self.counterexample().map(html::render)
+        self.counterexample().map(|story| html::render_explained(story, &self.explanation))
     }
 }
 
@@ -227,8 +238,9 @@ impl Display for Results {
                 writeln!(out, "  {mark} {}{steps}", clean(&property.name))?;
             }
         }
-        self.counterexample()
-            .map_or(Ok(()), |story| write!(out, "\n{}", text::render(story, &TextStyle::default())))
+        self.counterexample().map_or(Ok(()), |story| {
+            write!(out, "\n{}", text::render_explained(story, &self.explanation, &TextStyle::default()))
+        })
     }
 }
 

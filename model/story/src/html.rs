@@ -12,10 +12,11 @@ use std::borrow::Cow;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::layout::{Frame, layout};
+use super::explain::Explanation;
+use super::layout::Frame;
 use super::messages::{Message, MessageIndex, MessageOutcome, Moment};
 use super::words::{self, Ending, Repeat, clean};
-use super::{Event, Mark, Story, svg};
+use super::{Event, Mark, Story, legend, svg};
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
 
@@ -36,28 +37,35 @@ pub fn head(title: &str, style: &str) -> Markup {
 
 /// Renders `story` as an HTML page.
 pub fn render(story: &Story) -> String {
+    render_explained(story, &Explanation::default())
+}
+
+/// Renders the page with the summary of `explanation` first, and its forbidden step marked.
+pub fn render_explained(story: &Story, explanation: &Explanation) -> String {
     let title: Vec<&str> = [Some(&story.model), story.switched.as_ref(), Some(&story.claim)]
         .into_iter()
         .flatten()
         .map(String::as_str)
+        .filter(|part| !part.is_empty())
         .collect();
     let (ending, lead) = match words::ending(story) {
         Ending::Violation => ("violation", "Highwater counterexample"),
+        Ending::Witness if words::is_path(story) => ("witness", "Highwater run"),
         Ending::Witness => ("witness", "Highwater witness"),
     };
-    let diagram = svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() }));
+    let diagram = svg::render_explained(story, explanation, &Frame { standalone: false, ..Frame::default() });
     let message_index = MessageIndex::of(story);
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             (head(&clean(&title.join(" · ")), include_str!("../templates/story.css")))
             body class=(ending) {
-                (header(story, lead))
+                (header(story, explanation, lead))
                 main {
                     div class="diagram" id="diagram" { (PreEscaped(diagram)) }
                     div class="panel" id="panel" {
                         (navigation(story))
-                        @for index in 0..=story.steps.len() { (section(story, &message_index, index)) }
+                        @for index in 0..=story.steps.len() { (section(story, explanation, &message_index, index)) }
                         p class="help" id="help" hidden {
                             kbd { "←" } " " kbd { "→" } " one step, "
                             kbd { "Home" } " " kbd { "End" } " first and last step, or click in the diagram."
@@ -72,7 +80,7 @@ pub fn render(story: &Story) -> String {
     page.into_string()
 }
 
-fn header(story: &Story, lead: &str) -> Markup {
+fn header(story: &Story, explanation: &Explanation, lead: &str) -> Markup {
     let landmarks: Vec<_> =
         (0..=story.steps.len()).filter_map(|index| Some((index, landmark(story, index)?))).collect();
     html! {
@@ -80,10 +88,13 @@ fn header(story: &Story, lead: &str) -> Markup {
             p class="kind" { (lead) }
             h1 { (clean(&words::subject(story))) }
             p class="outcome" { (clean(&words::outcome(story))) }
+            @for sentence in &explanation.summary { p class="explanation" { (clean(sentence)) } }
             dl class="claim" {
-                div { dt { "Property" } dd { strong { (clean(&story.claim)) } (code(&story.clause)) } }
-                div { dt { "Expected" } dd { (clean(&story.summary)) } }
-                div { dt { "Found" } dd { (clean(&words::found(story))) } }
+                @if !words::is_path(story) {
+                    div { dt { "Property" } dd { strong { (clean(&story.claim)) } (code(&story.clause)) } }
+                    div { dt { "Expected" } dd { (clean(&story.summary)) } }
+                    @if explanation.found.is_none() { div { dt { "Found" } dd { (clean(&words::found(story))) } } }
+                }
                 @if !story.command.is_empty() {
                     div {
                         dt { "Reproduce" }
@@ -94,9 +105,19 @@ fn header(story: &Story, lead: &str) -> Markup {
                     }
                 }
             }
-            @if !landmarks.is_empty() {
+            @if !landmarks.is_empty() || explanation.forbidden.is_some() {
                 p class="landmarks" {
+                    @if let Some(forbidden) = &explanation.forbidden {
+                        a class="forbidden" href={ "#step-" (forbidden.step) } { "Forbidden: step " (forbidden.step) }
+                    }
                     @for (step, name) in &landmarks { a href={ "#step-" (step) } { (name) } }
+                }
+            }
+            @let entries = legend::of(story);
+            @if !entries.is_empty() {
+                details open {
+                    summary { "Legend" }
+                    dl class="legend" { @for (symbol, meaning) in entries { dt { code { (symbol) } } dd { (meaning) } } }
                 }
             }
         }
@@ -151,7 +172,12 @@ fn class_list(classes: &[(bool, &str)]) -> String {
 }
 
 /// One state: the step that led to it, and every lane after that step.
-fn section(story: &Story, message_index: &MessageIndex<'_>, index: usize) -> Markup {
+fn section(
+    story: &Story,
+    explanation: &Explanation,
+    message_index: &MessageIndex<'_>,
+    index: usize,
+) -> Markup {
     let scene = words::scene(story, index);
     let step = index.checked_sub(1).map(|step| &story.steps[step]);
     let before = index.checked_sub(1).map_or(&[][..], |before| &words::scene(story, before).lanes);
@@ -169,6 +195,7 @@ fn section(story: &Story, message_index: &MessageIndex<'_>, index: usize) -> Mar
                 }
             }
             @if let Some(name) = landmark(story, index) { p class="badge landmark" { (name) } }
+            @if let Some(remark) = explanation.remark(index) { p class="badge forbidden" { (clean(&remark)) } }
             @if loop_start(story) == Some(index) {
                 p class="badge loop" { "The loop starts here and repeats forever." }
             }
@@ -180,7 +207,7 @@ fn section(story: &Story, message_index: &MessageIndex<'_>, index: usize) -> Mar
             @for (lane, view) in scene.lanes.iter().enumerate() {
                 (card::card(story, lane, view, before.get(lane)))
             }
-            @if index == story.steps.len() { (verdict(story)) }
+            @if index == story.steps.len() { (verdict(story, explanation)) }
             details {
                 summary { "This state as JSON" @if !story.command.is_empty() { ", for " code { "--from" } } }
                 pre { (serde_json::to_string_pretty(&scene.state).unwrap_or_default()) }
@@ -258,7 +285,7 @@ fn future(message: &Message<'_>) -> String {
     ends.join(", ")
 }
 
-fn verdict(story: &Story) -> Markup {
+fn verdict(story: &Story, explanation: &Explanation) -> Markup {
     html! {
         @if words::repeats(story).is_some() {
             p class="badge loop" {
@@ -269,10 +296,10 @@ fn verdict(story: &Story) -> Markup {
                 }
             }
         }
-        div class="verdict" {
+        div class="verdict" hidden[words::is_path(story)] {
             p { strong { (clean(&words::outcome(story))) } (code(&story.clause)) }
             p { "Expected: " (clean(&story.summary)) }
-            p { "Found: " (clean(&words::found(story))) "." }
+            p { "Found: " (clean(&explanation.found_in(story))) "." }
         }
     }
 }

@@ -6,12 +6,19 @@ use highwater_search::{PropertyVerdict, Verdict};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 
 use crate::Story;
+use crate::explain::Explanation;
 use crate::report::{PropertyReport, RunReport};
 use crate::text::{self, TextStyle};
 
 /// Builds the suite for one search. An undecided property is an error, with `reason` as its message. A
 /// violated property is a failure, and includes the transcript of its story if that is in `stories`.
 pub fn suite(run: &RunReport, reason: &str, stories: &[Story]) -> TestSuite {
+    let none = Explanation::default();
+    suite_explained(run, reason, &stories.iter().map(|story| (story, &none)).collect::<Vec<_>>())
+}
+
+/// Like [`suite`], with an explanation of each story.
+pub fn suite_explained(run: &RunReport, reason: &str, stories: &[(&Story, &Explanation)]) -> TestSuite {
     let mut suite = TestSuite::new(format!("{} {}", run.model, run.search));
     suite.set_time(Duration::try_from_secs_f64(run.seconds).unwrap_or_default());
     for property in &run.properties {
@@ -22,7 +29,12 @@ pub fn suite(run: &RunReport, reason: &str, stories: &[Story]) -> TestSuite {
     suite
 }
 
-fn status(run: &RunReport, property: &PropertyReport, reason: &str, stories: &[Story]) -> TestCaseStatus {
+fn status(
+    run: &RunReport,
+    property: &PropertyReport,
+    reason: &str,
+    stories: &[(&Story, &Explanation)],
+) -> TestCaseStatus {
     let (mut status, message) = match property.verdict {
         PropertyVerdict::Holds => return TestCaseStatus::success(),
         PropertyVerdict::Violated => {
@@ -36,8 +48,12 @@ fn status(run: &RunReport, property: &PropertyReport, reason: &str, stories: &[S
         PropertyVerdict::Unknown => (TestCaseStatus::non_success(NonSuccessKind::Error), reason.to_owned()),
     };
     status.set_message(message);
-    if let Some(story) = stories.iter().find(|story| story.claim == property.name) {
-        status.set_description(text::render(story, &TextStyle { width: 100, colour: false }));
+    if let Some((story, explanation)) = stories.iter().find(|(story, _)| story.claim == property.name) {
+        status.set_description(text::render_explained(
+            story,
+            explanation,
+            &TextStyle { width: 100, colour: false },
+        ));
     }
     status
 }

@@ -9,6 +9,9 @@
 //! | JSON | other programs; the schema is `specs/story.schema.json` | serde |
 //! | space–time diagram | a README | [`svg::render`] |
 //! | page to step through | studying a counterexample | [`html::render`] |
+//! | ITF | Quint, Apalache and their tools | [`itf::render`] |
+//!
+//! [`explain`] says what went wrong, which each `render_explained` shows first. [`legend`] explains the notation.
 //!
 //! [`report`] holds the verdicts of a search with its story. With the feature `junit`, the module of that name renders them as JUnit XML.
 //!
@@ -20,18 +23,21 @@
 //! work is linear in the story's size.
 //!
 //! Renderers know nothing about any protocol, only lanes, logs and messages. They read one field by name
-//! (`epoch` or `term`, for colours and for `n1@2`), and use the role to tell whether a lane leads
+//! (`epoch` or `term`, for colours), and use the role to tell whether a lane leads
 //! ([`words::leads`]).
 
 use serde_json::Value;
 
 use highwater_search::{Spec, Walk};
 
+pub mod explain;
 pub mod explorer;
 pub mod html;
+pub mod itf;
 #[cfg(feature = "junit")]
 pub mod junit;
 pub mod layout;
+pub mod legend;
 mod measure;
 pub mod messages;
 pub mod report;
@@ -78,6 +84,20 @@ pub struct Heading {
 }
 
 impl Heading {
+    /// The heading of a run that is about no property. Its kind is `path`.
+    pub fn of_path(model: &str) -> Self {
+        let (claim, clause, summary, command) = Default::default();
+        Self {
+            model: model.to_owned(),
+            switched: None,
+            claim,
+            kind: "path".to_owned(),
+            clause,
+            summary,
+            command,
+        }
+    }
+
     /// Builds a story from this heading and the given steps.
     pub fn over(self, lanes: Vec<Lane>, start: Scene, steps: Vec<Step>, loop_to: Option<usize>) -> Story {
         let Self { model, switched, claim, kind, clause, summary, command } = self;

@@ -118,7 +118,7 @@ pub enum Event {
         from: usize,
         /// To this lane.
         to: usize,
-        /// `VoteRequest epoch=2 log=1@1`.
+        /// `VoteRequest epoch=2 end=1`.
         text: String,
     },
     /// A message arrives and is handled. It may arrive again later (a duplicate).

@@ -5,20 +5,22 @@
 
 use std::fmt::Write as _;
 
+use super::explain::Explanation;
 use super::layout::{
     Align, Area, Arrow, Band, BandKind, Frame, LabelBox, LabelKind, Layout, Point, Rail, RecordBox, TextBox,
-    Tone, layout,
+    Tone, explained,
 };
 use super::messages::MessageOutcome;
 use super::{LaneKind, Mark, Story, words};
 
 /// Renders the diagram of `story` as a standalone file.
 pub fn render(story: &Story, frame: &Frame) -> String {
-    draw(story, &layout(story, frame))
+    render_explained(story, &Explanation::default(), frame)
 }
 
-/// Draws a layout.
-pub(super) fn draw(story: &Story, layout: &Layout) -> String {
+/// Renders the diagram below the summary of `explanation`, with its forbidden step marked.
+pub fn render_explained(story: &Story, explanation: &Explanation, frame: &Frame) -> String {
+    let layout = &explained(story, explanation, frame);
     let mut out = String::new();
     let Layout { width, height, .. } = layout;
     let title = escape(&format!("{}: {}", words::subject(story), words::outcome(story)));
@@ -27,7 +29,7 @@ pub(super) fn draw(story: &Story, layout: &Layout) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"hw\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
          height=\"{height}\" role=\"img\" aria-labelledby=\"hw-title hw-desc\">\n\
          <title id=\"hw-title\">{title}</title>\n<desc id=\"hw-desc\">{}</desc>\n<style>\n{}</style>\n",
-        escape(&description(story)),
+        escape(&description(story, explanation)),
         include_str!("svg.css"),
     );
     let _ = writeln!(out, "<rect class=\"hw-ground\" width=\"{width}\" height=\"{height}\" rx=\"6\"/>");
@@ -67,16 +69,21 @@ pub(super) fn draw(story: &Story, layout: &Layout) -> String {
 }
 
 /// Summarizes the story in a few sentences, for readers who cannot see the image.
-fn description(story: &Story) -> String {
+fn description(story: &Story, explanation: &Explanation) -> String {
     let lanes: Vec<&str> = story.lanes.iter().map(|lane| lane.name.as_str()).collect();
     let mut text = format!("Space–time diagram, time downwards. Lanes: {}.", lanes.join(", "));
+    for sentence in &explanation.summary {
+        let _ = write!(text, " {sentence}");
+    }
     for (index, step) in story.steps.iter().enumerate() {
         let _ = write!(text, " Step {}, {}:", index + 1, step.action);
         for event in &step.events {
             let _ = write!(text, " {};", words::sentence(story, event, false));
         }
     }
-    let _ = write!(text, " Expected: {} Found: {}.", story.summary, words::found(story));
+    if !words::is_path(story) {
+        let _ = write!(text, " Expected: {} Found: {}.", story.summary, explanation.found_in(story));
+    }
     text
 }
 

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!  3  deliver
-//!     n1 ⇥ n2@1 Vote epoch=1 end=0@0          delivered; the acting lane shows its epoch
+//!     n1 ⇥ n2 Vote epoch=1 end=0              delivered
 //!     · n2 grants its vote to n1              a note, with its symbol first
-//!     n2@1 → n1 Voted epoch=1                 sent
+//!     n2 → n1 Voted epoch=1                   sent
 //!     c1 ⇒ zk create /election/n_             sent and delivered in one step
-//!     n1 → n3 Vote epoch=1 end=0@0 ✗ lost     lost; struck through in colour output
+//!     n1 → n3 Vote epoch=1 end=0 ✗ lost       lost; struck through in colour output
 //!         n2  epoch 0 → 1, voted - → n1       changes, lane by lane
 //!         n3  log [x@1 | y@1] → [x@1 |]       the bar is the high watermark, a tilde means not on disk
 //! ```
@@ -15,10 +15,11 @@ use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
 
+use super::explain::Explanation;
 use super::measure::columns;
 use super::messages::{MessageIndex, MessageOutcome, Moment};
 use super::words::{self, Ending, Repeat};
-use super::{Event, LaneView, Mark, Story};
+use super::{Event, LaneView, Mark, Story, legend};
 
 /// How a transcript is formatted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,13 +38,23 @@ impl Default for TextStyle {
 
 /// The transcript of `story`, ending in a newline.
 pub fn render(story: &Story, style: &TextStyle) -> String {
+    render_explained(story, &Explanation::default(), style)
+}
+
+/// The transcript of `story`, after the summary of `explanation` and with its forbidden step marked.
+pub fn render_explained(story: &Story, explanation: &Explanation, style: &TextStyle) -> String {
     let mut page = Page { out: String::new(), style: *style };
     let tone = match words::ending(story) {
         Ending::Violation => RED,
+        Ending::Witness if words::is_path(story) => PLAIN,
         Ending::Witness => GREEN,
     };
     page.line(0, 2, &[(BOLD, words::subject(story)), (PLAIN, ": ".into()), (tone, words::outcome(story))]);
+    for sentence in &explanation.summary {
+        page.line(4, 6, &[(PLAIN, sentence.clone())]);
+    }
     page.blank();
+    write_legend(&mut page, story);
     page.line(0, 4, &[(BOLD, "start".into())]);
     lane_states(&mut page, story, 4, &story.start.lanes);
     landmark(&mut page, story.start.landmark.as_deref());
@@ -64,21 +75,40 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
         page.line(0, 4, &[(BOLD, number_text), (DIM, format!("  {}", step.action))]);
         for (place, event) in step.events.iter().enumerate() {
             let moment = Moment { step: number, event: place };
-            tell_event(&mut page, story, event, &step.scene.lanes, &message_index, moment);
+            tell_event(&mut page, story, event, &message_index, moment);
         }
         let before = &words::scene(story, index).lanes;
         for (lane, (was, is)) in before.iter().zip(&step.scene.lanes).enumerate() {
             changed(&mut page, story, lane, was, is);
         }
+        if let Some(remark) = explanation.remark(number) {
+            page.line(4, 6, &[(RED, format!("✗ {remark}"))]);
+        }
         landmark(&mut page, step.scene.landmark.as_deref());
     }
     page.blank();
-    end(&mut page, story, tone);
+    end(&mut page, story, explanation, tone);
     page.out
 }
 
+fn write_legend(page: &mut Page, story: &Story) {
+    let mut entries = legend::of(story);
+    if entries.is_empty() {
+        return;
+    }
+    if story.start.lanes.iter().any(|view| view.log.is_some()) {
+        entries.push(("[a | ~b]", "a log: a is below the high watermark, and b is not on disk"));
+    }
+    entries.push(("→ ⇥ ⇒", "a message is sent; arrives; is sent and arrives"));
+    page.line(0, 4, &[(BOLD, "legend".into())]);
+    for (symbol, meaning) in entries {
+        page.line(4, 17, &[(PLAIN, format!("{symbol:<12} ")), (DIM, meaning.into())]);
+    }
+    page.blank();
+}
+
 /// Writes the ending: what was expected, what was found, and the command that reproduces it.
-fn end(page: &mut Page, story: &Story, tone: Style) {
+fn end(page: &mut Page, story: &Story, explanation: &Explanation, tone: Style) {
     match words::repeats(story) {
         Some(Repeat::Steps { first, last }) => {
             page.line(0, 4, &[(CYAN, format!("∞ back to step {first}: {} for ever", steps(first, last)))]);
@@ -90,6 +120,11 @@ fn end(page: &mut Page, story: &Story, tone: Style) {
         }
         None => {}
     }
+    let last = &words::scene(story, story.steps.len()).lanes;
+    if words::is_path(story) {
+        page.line(0, 4, &[(BOLD, words::outcome(story))]);
+        return lane_states(page, story, 4, last);
+    }
     let sign = match words::ending(story) {
         Ending::Violation => '✗',
         Ending::Witness => '✓',
@@ -100,8 +135,11 @@ fn end(page: &mut Page, story: &Story, tone: Style) {
         let _ = write!(expected, " ({})", story.clause);
     }
     page.line(4, 14, &[(DIM, "expected  ".into()), (PLAIN, expected)]);
-    page.line(4, 14, &[(DIM, "found     ".into()), (PLAIN, words::found(story))]);
-    lane_states(page, story, 14, &words::scene(story, story.steps.len()).lanes);
+    page.line(4, 14, &[(DIM, "found     ".into()), (PLAIN, explanation.found_in(story))]);
+    lane_states(page, story, 14, last);
+    if let Some(forbidden) = &explanation.forbidden {
+        page.line(4, 14, &[(DIM, "cause     ".into()), (PLAIN, forbidden.remark())]);
+    }
     if !story.command.is_empty() {
         page.line(4, 14, &[(DIM, "again     ".into()), (BOLD, story.command.clone())]);
     }
@@ -155,27 +193,21 @@ fn tell_event(
     page: &mut Page,
     story: &Story,
     event: &Event,
-    after: &[LaneView],
     message_index: &MessageIndex<'_>,
     moment: Moment,
 ) {
     let name = |lane: usize| words::lane_name(story, lane).into_owned();
-    let at_epoch = |lane: usize| match after.get(lane).and_then(words::epoch) {
-        Some(epoch) => format!("{}@{epoch}", name(lane)),
-        None => name(lane),
-    };
     match event {
         // The send and its immediate outcome share one line.
         Event::Send { .. } if message_index.ends_at_once(moment) == Some(MessageOutcome::Lost) => {}
         Event::Receive { .. } if message_index.ended_at_once(moment) => {}
         Event::Send { from, to, text } => {
             let arrow = if message_index.ends_at_once(moment).is_some() { '⇒' } else { '→' };
-            let ends = format!("{} {arrow} {} ", at_epoch(*from), name(*to));
+            let ends = format!("{} {arrow} {} ", name(*from), name(*to));
             page.line(4, 8, &[(BLUE, ends), (PLAIN, text.clone())]);
         }
         Event::Receive { from, to, text } => {
-            let mut parts =
-                vec![(BLUE, format!("{} ⇥ {} ", name(*from), at_epoch(*to))), (PLAIN, text.clone())];
+            let mut parts = vec![(BLUE, format!("{} ⇥ {} ", name(*from), name(*to))), (PLAIN, text.clone())];
             if message_index.is_again(moment) {
                 parts.push((YELLOW, " (again)".into()));
             }

@@ -9,13 +9,18 @@ use super::{Event, LaneView, LogView, Mark, RecordView, Story};
 pub enum Ending {
     /// A property is violated.
     Violation,
-    /// A witness is reached.
+    /// A witness is reached, or the story is about no property.
     Witness,
 }
 
 /// How `story` ends.
 pub fn ending(story: &Story) -> Ending {
-    if story.kind == "sometimes" { Ending::Witness } else { Ending::Violation }
+    if story.kind == "sometimes" || is_path(story) { Ending::Witness } else { Ending::Violation }
+}
+
+/// Whether `story` is about no property, and so has no verdict.
+pub(crate) fn is_path(story: &Story) -> bool {
+    story.kind == "path"
 }
 
 /// The model and what was switched in it: `kraft with A01 commit-old-epoch`.
@@ -31,6 +36,7 @@ pub fn subject(story: &Story) -> String {
 pub fn outcome(story: &Story) -> String {
     let after = after_steps(story.steps.len());
     match (story.kind.as_str(), repeats(story)) {
+        ("path", _) => format!("the state {after}"),
         ("sometimes", _) => format!("{} is reached {after}", story.claim),
         ("deadlock", _) => format!("deadlock {after}"),
         (_, Some(Repeat::Steps { first, last })) if first == last => {
@@ -60,6 +66,7 @@ pub fn found(story: &Story) -> String {
         last => format!("the state after step {last}"),
     };
     match (story.kind.as_str(), repeats(story)) {
+        ("path", _) => state,
         ("sometimes", _) => format!("{state} is a witness"),
         ("deadlock", _) => format!("no step is possible in {state}, and a liveness goal is still unmet"),
         (_, Some(Repeat::Steps { first, last })) if first == last => {
@@ -179,6 +186,11 @@ pub fn changes(before: &LaneView, after: &LaneView) -> Vec<Change> {
     changes
 }
 
+/// `x@2`: a record's value and epoch. Nothing else is written with `@`.
+pub(crate) fn record(record: &RecordView) -> String {
+    format!("{}@{}", record.value, record.epoch)
+}
+
 /// Formats a log on one line, as in `[x@1 LC@2 | ~y@2]`. The bar is the high watermark, and a tilde marks a
 /// record that is not on disk.
 pub fn log(log: &LogView) -> String {
@@ -190,7 +202,7 @@ pub fn log(log: &LogView) -> String {
             bar = None;
         }
         let tilde = if log.flushed.is_some_and(|flushed| offset >= flushed) { "~" } else { "" };
-        parts.push(format!("{tilde}{}@{}", record.value, record.epoch));
+        parts.push(format!("{tilde}{}", self::record(record)));
     }
     match bar {
         Some(at) if at == log.records.len() as u64 => parts.push("|".to_string()),

@@ -6,6 +6,7 @@
 use highwater_conformance_suite::explore::ensemble::clients::Brokers;
 use highwater_conformance_suite::scenario::Step;
 use highwater_model::family::Family;
+use highwater_model::scenario::zk_controller::{prelude, request};
 use highwater_model::zk_controller::{Action, BROKERS_MAX, Bounds, Rules, State, ZkController};
 use stateright::Model;
 
@@ -22,8 +23,6 @@ const BOUNDS: Bounds = Bounds {
     stabilise: 0,
 };
 const STATES_MAX: usize = 60_000;
-const PRELUDE: &str = "multi c1 create /brokers & create /controller_epoch 0 & create /partition none
-create c1 /brokers/1 ephemeral; create c2 /brokers/2 ephemeral";
 
 #[derive(Clone, Hash)]
 pub(super) struct Staged {
@@ -37,43 +36,7 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
     let model = ZkController::new(BOUNDS, Rules::default());
     let start =
         Staged { model: model.init_states()[0], crashed: [false; BROKERS_MAX], classes: Brokers::default() };
-    tours(&model, &start, STATES_MAX, 3, PRELUDE)
-}
-
-/// Returns the step for an action, and the error that the model expects.
-fn request(Staged { model: state, crashed, .. }: &Staged, action: Action) -> Option<(String, &'static str)> {
-    let client = |broker: u8| format!("c{}", broker + if crashed[usize::from(broker)] { 11 } else { 1 });
-    let (epoch, stored) = (state.epoch, state.partitions[0].unpack().version);
-    Some(match action {
-        Action::Race { broker, .. } => (
-            format!(
-                "multi {} create /controller {} ephemeral & set /controller_epoch {} version {epoch}",
-                client(broker),
-                broker + 1,
-                epoch + 1
-            ),
-            if state.controller.exists() { "NODEEXISTS" } else { "" },
-        ),
-        Action::Register { broker } => {
-            (format!("create {} /brokers/{} ephemeral", client(broker), broker + 1), "")
-        }
-        Action::Elect { broker, leader, .. } => {
-            let own = state.brokers[usize::from(broker)];
-            let known = own.cache[0].unpack().version;
-            let step = format!(
-                "multi {} check /controller_epoch version {} & set /partition leader-{leader} version {known}",
-                client(broker),
-                own.epoch
-            );
-            (step, if (own.epoch, known) == (epoch, stored) { "" } else { "BADVERSION" })
-        }
-        Action::Shrink { broker, .. } => {
-            (format!("set {} /partition shrunk version {stored}", client(broker)), "")
-        }
-        Action::Expire { broker } => (format!("expire {}", client(broker)), ""),
-        Action::ExpireFormer { broker } => (format!("expire c{}", broker + 1), ""),
-        _ => return None,
-    })
+    tours(&model, &start, STATES_MAX, 3, &prelude(BOUNDS.brokers, BOUNDS.partitions))
 }
 
 impl Graph for ZkController {
@@ -92,8 +55,7 @@ impl Graph for ZkController {
                 Action::Crash { broker } => edge.to.crashed[usize::from(broker)] = true,
                 _ => {}
             }
-            if let Some((text, refusal)) = request(from, action) {
-                let text = if refusal.is_empty() { text } else { format!("{text} refused {refusal}") };
+            if let Some((text, refusal)) = request(&from.model, from.crashed.map(u8::from), action) {
                 let step: Step = scenario(1, &text)?.steps.remove(0).step;
                 edge.classes.extend(edge.to.classes.class(&step, refusal));
                 edge.steps.push(text);

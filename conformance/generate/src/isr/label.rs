@@ -68,7 +68,7 @@ fn alter(state: &State, request: Message) -> Class {
     Class::Alter { change: compare(request.low(), controller.isr), defect }
 }
 
-pub(super) fn classes(bounds: &Bounds, Transition { before, action, after }: &Transition) -> Vec<Class> {
+pub(super) fn classes(bounds: &Bounds, Transition { before, action, after, .. }: &Transition) -> Vec<Class> {
     let size = |isr: u8| isr.count_ones().cmp(&bounds.min_isr.into());
     let (own, message) =
         (|node: u8| &before.nodes[usize::from(node)], |slot: u8| before.messages[usize::from(slot)]);

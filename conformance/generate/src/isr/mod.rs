@@ -1,20 +1,19 @@
 //! Generates tests from the `isr` model: a shortest path to each transition class, for each replica count.
 
 mod label;
-mod translate;
 
 use std::collections::BTreeMap;
 
 use highwater_conformance_suite::explore::cluster::steps::{Loss, head};
-use highwater_conformance_suite::explore::domain::scenario;
 use highwater_conformance_suite::explore::set::Set;
 use highwater_model::family::Family;
 use highwater_model::isr::state::NOBODY;
-use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
+use highwater_model::isr::{Acks, Action, Bounds, Election, Isr, Rules, State};
+use highwater_model::scenario::isr::steps;
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
-use crate::walk::shortest_walks;
+use crate::walk::{scenario, shortest_walks};
 
 /// Replica count, `min.insync.replicas`, and whether elections may be unclean. The model supports up to three
 /// replicas.
@@ -45,11 +44,11 @@ pub(crate) fn generate() -> Result<Set, String> {
         let rules = Rules { election, ..Rules::default() };
         Isr::admit(&bounds, &rules)?;
         let head = head(nodes + 1, 1, nodes, min_isr, if unclean { Loss::Unclean } else { Loss::Nothing });
-        let candidates = walks(&Isr::new(bounds, rules)).into_iter().map(|walk| {
+        for walk in walks(&Isr::new(bounds, rules)) {
             let classes = walk.iter().flat_map(|step| label::classes(&bounds, step));
-            (scenario(&head, &translate::steps(nodes, &walk)), classes.map(|it| it.to_string()).collect())
-        });
-        by_size.entry(nodes).or_default().extend(candidates);
+            let scenario = scenario(&head, &steps(nodes, Acks::Leader, &walk))?;
+            by_size.entry(nodes).or_default().push((scenario, classes.map(|it| it.to_string()).collect()));
+        }
     }
     let mut all = Set::default();
     for set in by_size.into_values().rev().map(|candidates| Set::covering("isr", candidates)) {

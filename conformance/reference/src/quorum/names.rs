@@ -29,13 +29,15 @@ pub(super) fn describe(request: &Request) -> String {
     match request {
         Request::Vote(vote) => {
             let name = if vote.pre_vote { "pre-vote, epoch" } else { "epoch" };
-            format!("{name} {}, log end {}@{}", vote.epoch, vote.last_offset, vote.last_epoch)
+            format!("{name} {}, log end {} in epoch {}", vote.epoch, vote.last_offset, vote.last_epoch)
         }
         Request::BeginQuorumEpoch(begin) => format!("epoch {}", begin.epoch),
         Request::EndQuorumEpoch(end) => format!("epoch {}", end.epoch),
         Request::Fetch(fetch) => {
-            format!("epoch {}, from {}@{}", fetch.epoch, fetch.offset, fetch.last_epoch)
+            format!("epoch {}, from {} in epoch {}", fetch.epoch, fetch.offset, fetch.last_epoch)
         }
-        Request::FetchSnapshot(fetch) => format!("snapshot {}@{}", fetch.snapshot.end, fetch.snapshot.epoch),
+        Request::FetchSnapshot(fetch) => {
+            format!("snapshot {} in epoch {}", fetch.snapshot.end, fetch.snapshot.epoch)
+        }
     }
 }

@@ -31,7 +31,7 @@ fn failure_is_reported_with_its_messages_and_what_became_of_nodes() {
     let transcript = text::render(&story, &TextStyle::default());
     for part in [
         "model with A01: T-01 is violated after 9 steps",
-        "n1@1 → n2 vote: epoch 1",
+        "n1 → n2 vote: epoch 1",
         "★ n2 leads epoch 2",
         "✝ n1 is killed",
         "+ n1 is given x",

@@ -4,7 +4,7 @@ use bytemuck::Pod;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::check::Spec;
+use crate::check::{Spec, Walk};
 use crate::trace::Storyboard;
 
 pub(crate) mod ghost_flags;
@@ -55,10 +55,40 @@ pub trait Family: Spec<State: Pod> + Storyboard {
         &[]
     }
 
+    /// The states that the rules allow after `action`, for comparing them with other rules. A model overrides this if its
+    /// reductions depend on its rules: a step that is only left out of the search is not forbidden. The search's own
+    /// outcome comes first.
+    fn outcomes(&self, state: &Self::State, action: Self::Action) -> Vec<Self::State> {
+        outcomes(self, state, action, false)
+    }
+
+    /// The same steps, to the same last state, in an order that is easier to follow; `None` to keep the search's.
+    fn reordered(&self, _walk: &Walk<Self>) -> Option<Walk<Self>> {
+        None
+    }
+
     /// Converts a state to the form used for display and for `--from`.
     fn readable(&self, state: &Self::State) -> Self::Readable;
     /// Converts a readable state back. The error says why the state is impossible.
     fn state_from(&self, readable: &Self::Readable) -> Result<Self::State, String>;
+}
+
+/// The state after an action that is enabled or `always_allowed`.
+pub(crate) fn outcomes<M: Spec>(
+    model: &M,
+    state: &M::State,
+    action: M::Action,
+    always_allowed: bool,
+) -> Vec<M::State> {
+    let mut enabled = Vec::new();
+    model.actions(state, &mut enabled);
+    if always_allowed {
+        vec![model.next_state(state, action).unwrap_or(*state)]
+    } else if enabled.contains(&action) {
+        model.next_state(state, action).into_iter().collect()
+    } else {
+        Vec::new()
+    }
 }
 
 /// The sizes at which a model is run.

@@ -95,7 +95,7 @@ pub use state::{Controller, Follower, Ghost, Message, Node, State};
 
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::check::{Spec, SpecProperty, Walk, stateright_properties};
 use crate::family::tables::forward_to_modules;
 use crate::family::{Family, Granularity};
 
@@ -222,6 +222,35 @@ impl Family for Isr {
 
     fn grains() -> &'static [Granularity<Bounds>] {
         rules::GRANULARITIES
+    }
+
+    #[inline]
+    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+        let always_allowed = match action {
+            Action::HandleFetch { slot } | Action::HandleResponse { slot } | Action::HandleAlter { slot }
+                if self.is_futile(state, &state.messages[usize::from(slot)]) =>
+            {
+                return Vec::new();
+            }
+            Action::Expand { leader, follower } => {
+                let node = &state.nodes[usize::from(leader)];
+                Follower::unpack(node.followers[usize::from(follower)])
+                    .is_some_and(|known| self.has_caught_up(node, known))
+            }
+            _ => matches!(
+                action,
+                Action::Fetch { .. } | Action::Shrink { .. } | Action::Learn { .. } | Action::Lose { .. }
+            ),
+        };
+        [*self, self.literally()]
+            .iter()
+            .flat_map(|model| crate::family::outcomes(model, state, action, always_allowed))
+            .collect()
+    }
+
+    #[inline]
+    fn reordered(&self, walk: &Walk<Self>) -> Option<Walk<Self>> {
+        story::write_first(self, walk)
     }
 
     forward_to_modules!();

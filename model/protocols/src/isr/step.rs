@@ -483,7 +483,7 @@ impl Isr {
 
     /// Whether a message can no longer change anything, so that dropping it at once is equivalent to losing
     /// it.
-    fn is_futile(&self, state: &State, message: &Message) -> bool {
+    pub(super) fn is_futile(&self, state: &State, message: &Message) -> bool {
         let controller = &state.controller;
         match message.kind() {
             FETCH => {

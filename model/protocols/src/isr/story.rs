@@ -1,15 +1,15 @@
 //! Replication as a story, with one lane per replica and one for the controller.
 
 use crate::check::Walk;
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 
-use super::readable::{VALUES, record_name, value_names};
+use super::readable::{VALUES, record_name};
 use super::state::{
     ALTER, DIVERGING, EMPTY, FETCH, Follower, Message, NOBODY, Node, RECORDS, State, epoch_of, members,
     value_of,
 };
-use super::{Action, Isr};
+use super::{Acks, Action, Isr};
 
 impl Storyboard for Isr {
     #[inline]
@@ -34,6 +34,9 @@ impl Storyboard for Isr {
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let alone = |state: &State| state.controller.isr.count_ones() == 1 && self.bounds.nodes > 1;
         let zombies = |state: &State| state.nodes.iter().filter(|node| node.leads()).count() > 1;
+        if let Some(stages) = unclean_loss(&narration::states(walk)) {
+            return stages;
+        }
         let landmarks = [
             narration::landmark(walk, "last replica standing", alone),
             narration::landmark(walk, "empty ISR", |state| state.controller.isr == 0),
@@ -41,6 +44,78 @@ impl Storyboard for Isr {
         ];
         landmarks.into_iter().flatten().collect()
     }
+}
+
+/// Whether a step elects a replica from outside the ISR and the ELR.
+#[inline]
+fn is_unclean(before: &State, after: &State) -> bool {
+    let (was, leader) = (&before.controller, after.controller.leader);
+    leader != NOBODY && leader != was.leader && (was.isr | was.elr) & 1 << leader == 0
+}
+
+/// Moves a write before the election that loses it by design, if the outcome is the same.
+#[inline]
+pub(super) fn write_first(model: &Isr, walk: &Walk<Isr>) -> Option<Walk<Isr>> {
+    let states = narration::states(walk);
+    let election = states.windows(2).position(|pair| {
+        is_unclean(pair[0], pair[1])
+            || model.rules.acks == Acks::Leader && pair[0].controller.epoch != pair[1].controller.epoch
+    })?;
+    let write =
+        walk.steps[election..].iter().position(|(action, _)| matches!(action, Action::Produce { .. }))?;
+    let (mut steps, mut state) = (walk.steps.clone(), walk.start);
+    steps[election..=election + write].rotate_right(1);
+    for (action, after) in &mut steps {
+        state = crate::family::outcomes(model, &state, *action, false).pop()?;
+        *after = state;
+    }
+    (walk.loop_to.is_none() && states.last() == Some(&&state)).then_some(Walk {
+        start: walk.start,
+        steps,
+        loop_to: None,
+    })
+}
+
+/// The stages in which an unclean election loses an acknowledged record, if one does.
+#[inline]
+fn unclean_loss(states: &[&State]) -> Option<Vec<(usize, String)>> {
+    let (elected, leader, lost) =
+        (1..states.len()).filter(|at| is_unclean(states[at - 1], states[*at])).find_map(|at| {
+            let leader = states[at].controller.leader;
+            let node = &states[at].nodes[usize::from(leader)];
+            let lost = states[at].ghost.acknowledged & !node.values_below(node.leo());
+            (lost != 0).then_some((at, leader, lost))
+        })?;
+    let acknowledged = states.iter().position(|state| state.ghost.acknowledged & lost == lost)?;
+    let leads = (elected..states.len()).find(|at| states[*at].nodes[usize::from(leader)].leads());
+    let (before, leader, lost) = (&states[elected - 1].controller, name(leader), value_names(lost));
+    let eligible = set(before.isr | before.elr);
+    let mut stages = vec![
+        (
+            acknowledged,
+            format!(
+                "Acknowledged: the producer is told that {lost} is written, and {leader} does not have it"
+            ),
+        ),
+        (
+            elected,
+            format!(
+                "Unclean election: {leader} is not in sync. A clean election would choose from {eligible}, or wait"
+            ),
+        ),
+    ];
+    stages.extend(
+        leads.map(|at| {
+            (at, format!("Lost: {leader} leads without {lost}, and its followers will truncate it"))
+        }),
+    );
+    Some(stages)
+}
+
+/// The records in a mask of values.
+#[inline]
+fn value_names(mask: u8) -> String {
+    super::readable::value_names(mask).chars().map(String::from).collect::<Vec<_>>().join(" ")
 }
 
 #[inline]
@@ -75,8 +150,11 @@ fn replica(state: &State, index: u8, nodes: u8) -> LaneView {
             }
         }
     }
+    if node.status & super::state::TRUSTING != 0 {
+        field("log check", "skipped".to_owned());
+    }
     if node.is_unclean() {
-        field("unclean", "yes".to_owned());
+        field("shutdown", "unclean".to_owned());
     }
     let role = match (node.is_up(), node.leads(), node.epoch) {
         (false, ..) => "down",
@@ -129,14 +207,14 @@ fn controller(state: &State) -> LaneView {
 fn label(message: &Message) -> String {
     match message.kind() {
         FETCH => format!(
-            "Fetch epoch={} offset={} last={} broker={}",
+            "Fetch epoch={} offset={} last-epoch={} broker-epoch={}",
             message.epoch(),
             message.offset(),
             message.body,
             message.broker_epoch()
         ),
         RECORDS => {
-            let records = if message.body == 0 { "-".to_owned() } else { record_name(message.body) };
+            let records = if message.body == 0 { String::new() } else { record_name(message.body) };
             format!(
                 "Records epoch={} offset={} [{records}] hw={}",
                 message.epoch(),
@@ -145,7 +223,7 @@ fn label(message: &Message) -> String {
             )
         }
         DIVERGING => format!(
-            "Diverging epoch={} end={}@{} hw={}",
+            "Diverging epoch={} end={} last-epoch={} hw={}",
             message.epoch(),
             message.low(),
             message.high(),
@@ -195,9 +273,14 @@ impl Narrator<'_, Isr, State> {
         let fresh = self.after.ghost.acknowledged & !self.before.ghost.acknowledged;
         if fresh != 0 {
             let lane = handled.map_or(0, |message| self.lane(message.to()));
-            let lane = if let Action::Produce { leader } = *action { self.lane(leader) } else { lane };
+            let lane = if let Action::Produce { leader } = *action { self.addressee(leader) } else { lane };
             let lane = if let Action::Learn { node } = *action { self.lane(node) } else { lane };
-            self.note(lane, Mark::Commit, format!("{} acknowledged", value_names(fresh)));
+            let names = value_names(fresh);
+            let text = match self.model.rules.acks {
+                Acks::None => format!("sends no response (acks=0), so {names} counts as acknowledged"),
+                _ => format!("acknowledges {names} to the producer"),
+            };
+            self.note(lane, Mark::Commit, text);
         }
         self.narrate_network(handled);
     }
@@ -207,7 +290,7 @@ impl Narrator<'_, Isr, State> {
     fn narrate_cause(&mut self, action: &Action) {
         match *action {
             Action::Produce { leader } if leader == NOBODY => {
-                self.note(self.controller_lane(), Mark::Plain, "a record is sent and never arrives")
+                self.note(self.addressee(leader), Mark::Plain, "never receives a record that was sent")
             }
             Action::Shrink { leader, follower } => {
                 let text = format!("finds {} lagging", name(follower));
@@ -221,24 +304,24 @@ impl Narrator<'_, Isr, State> {
             Action::HandleAlter { slot }
                 if self.after.messages.contains(&self.before.messages[slot as usize]) =>
             {
-                let text = "rejects it; a copy of the request is still in flight";
+                let text = "rejects the AlterPartition, but could still grant a copy of it";
                 self.note(self.controller_lane(), Mark::Plain, text);
             }
             Action::Fence { node, .. } => {
                 let again = self.after.controller.fenced & 1 << node == 0;
-                let more = if again { " and a new one starts" } else { "" };
-                let text = format!("the session of {} ends{more}", name(node));
+                let more = if again { " (it reconnects)" } else { "" };
+                let text = format!("ends the session of {}{more}", name(node));
                 self.note(self.controller_lane(), Mark::Expire, text);
             }
             Action::Unfence { node } => {
-                let text = format!("heartbeat of {}: unfenced", name(node));
+                let text = format!("unfences {} on its heartbeat", name(node));
                 self.note(self.controller_lane(), Mark::Plain, text);
             }
             Action::ShutDown { node } => self.note(node, Mark::Crash, "shuts down cleanly"),
             Action::Crash { node, keep } => {
                 let lost = self.before.nodes[node as usize].leo() - keep;
                 let text = match lost {
-                    0 => "crashes; its log survives".to_owned(),
+                    0 => "crashes with its log intact".to_owned(),
                     1 => "crashes and loses a record".to_owned(),
                     lost => format!("crashes and loses {lost} records"),
                 };
@@ -246,10 +329,10 @@ impl Narrator<'_, Isr, State> {
             }
             Action::Restart { node } => {
                 let epoch = self.after.controller.broker_epochs[node as usize];
-                let text = format!("starts, broker epoch {epoch}");
+                let text = format!("starts with broker epoch {epoch}");
                 self.note(node, Mark::Restart, text);
             }
-            Action::Stabilise => self.note(self.controller_lane(), Mark::Plain, "faults stop"),
+            Action::Stabilise => self.note(self.controller_lane(), Mark::Plain, FAULTS_STOP),
             _ => {}
         }
     }
@@ -271,16 +354,21 @@ impl Narrator<'_, Isr, State> {
     fn narrate_controller(&mut self) {
         let (before, after, lane) = (self.before.controller, self.after.controller, self.controller_lane());
         if before.isr != after.isr {
-            self.note(lane, Mark::Plain, format!("ISR {}", set(after.isr)));
+            self.note(lane, Mark::Plain, format!("sets the ISR to {}", set(after.isr)));
         }
         if before.elr != after.elr {
-            self.note(lane, Mark::Plain, format!("ELR {}", set(after.elr)));
+            self.note(lane, Mark::Plain, format!("sets the ELR to {}", set(after.elr)));
         }
         if before.leader != after.leader || before.epoch != after.epoch {
             if after.leader == NOBODY {
-                self.note(lane, Mark::Deposed, "no leader");
+                self.note(lane, Mark::Deposed, "leaves the partition without a leader");
             } else {
-                let text = format!("elects {} for epoch {}", name(after.leader), after.epoch);
+                let how = if is_unclean(self.before, self.after) {
+                    "in an unclean election"
+                } else {
+                    "in a clean election"
+                };
+                let text = format!("elects {} for epoch {} {how}", name(after.leader), after.epoch);
                 self.note(lane, Mark::Elected, text);
             }
         }
@@ -302,7 +390,11 @@ impl Narrator<'_, Isr, State> {
             self.note(lane, Mark::Truncate, format!("truncates to {new}, dropping {}", cut.join(" ")));
         }
         if after.high_watermark > before.high_watermark {
-            self.note(lane, Mark::Commit, format!("high watermark {}", after.high_watermark));
+            self.note(
+                lane,
+                Mark::Commit,
+                narration::moves("high watermark", before.high_watermark, after.high_watermark),
+            );
         }
     }
 
@@ -339,6 +431,12 @@ impl Narrator<'_, Isr, State> {
         for message in gone {
             self.lose(self.lane(message.from()), self.lane(message.to()), &label(&message));
         }
+    }
+
+    /// The lane that a record is sent to. One that reaches nobody was meant for the leader.
+    #[inline]
+    fn addressee(&self, receiver: u8) -> usize {
+        self.lane(if receiver == NOBODY { self.before.controller.leader } else { receiver })
     }
 
     #[inline]

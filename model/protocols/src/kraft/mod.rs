@@ -215,5 +215,19 @@ impl Family for Kraft {
         rules::GRANULARITIES
     }
 
+    #[inline]
+    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+        // A copy that will be ignored is not kept.
+        let action = match action {
+            Action::Duplicate { message } if self.step(state, action).is_none() => {
+                Action::Deliver { message }
+            }
+            _ => action,
+        };
+        let always_allowed =
+            matches!(action, Action::Restart { .. } | Action::Deliver { .. } | Action::Fetch { .. });
+        crate::family::outcomes(self, state, action, always_allowed)
+    }
+
     forward_to_modules!();
 }

@@ -5,7 +5,7 @@ use super::action::Action;
 use super::rules::{BeginQuorum, granularity};
 use super::state::{Fields, Log, Message, Node, Record, State, kind, record_epoch, record_value, role};
 use crate::check::Walk;
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 use crate::voting::NOBODY;
 
@@ -39,21 +39,23 @@ fn message_text(fields: Fields) -> String {
     let Fields { epoch, offset, last, record, high_watermark, .. } = fields;
     match fields.kind {
         kind::VOTE_GRANTED => format!("VoteGranted epoch={epoch}"),
-        kind::FETCH => format!("Fetch epoch={epoch} offset={offset} last={last}"),
+        kind::FETCH => format!("Fetch epoch={epoch} offset={offset} last-epoch={last}"),
         kind::RECORDS if record == 0 => {
             format!("Records epoch={epoch} offset={offset} [] hw={high_watermark}")
         }
         kind::RECORDS => {
             format!("Records epoch={epoch} offset={offset} [{}] hw={high_watermark}", record_name(record))
         }
-        _ => format!("Diverging epoch={epoch} offset={offset} end={record}@{last} hw={high_watermark}"),
+        _ => format!(
+            "Diverging epoch={epoch} offset={offset} end={record} last-epoch={last} hw={high_watermark}"
+        ),
     }
 }
 
 #[inline]
-fn vote_text(candidate: usize, sender: &Node) -> String {
+fn vote_text(sender: &Node) -> String {
     let Node { asked: requested, asked_end, asked_last, .. } = sender;
-    format!("Vote epoch={requested} candidate={} end={asked_end}@{asked_last}", node_name(candidate))
+    format!("Vote epoch={requested} end={asked_end} last-epoch={asked_last}")
 }
 
 #[inline]
@@ -198,8 +200,8 @@ impl Narrator<'_, Kraft, State> {
     fn causes(&mut self, action: Action) {
         let (before, after) = (self.before, self.after);
         match action {
-            Action::FetchTimeout { node } => self.note(node, Mark::Timeout, "fetch timeout"),
-            Action::ElectionTimeout { node } => self.note(node, Mark::Timeout, "election timeout"),
+            Action::FetchTimeout { node } => self.note(node, Mark::Timeout, "has a fetch timeout"),
+            Action::ElectionTimeout { node } => self.note(node, Mark::Timeout, "has an election timeout"),
             Action::EndQuorumEpoch { node } => {
                 let Node { leader, ballot, .. } = before.nodes[usize::from(node)];
                 self.receive(leader - 1, node, &end_text(ballot.epoch, leader));
@@ -219,7 +221,7 @@ impl Narrator<'_, Kraft, State> {
                 let fields = message.fields();
                 self.receive(fields.from, fields.to, &message_text(fields));
                 if matches!(action, Action::Duplicate { .. }) {
-                    self.note(fields.to, Mark::Plain, "a copy of it stays in flight");
+                    self.note(fields.to, Mark::Plain, "may receive a copy of it later");
                 }
             }
             Action::Lose { message } => {
@@ -253,7 +255,7 @@ impl Narrator<'_, Kraft, State> {
                 if stopped != NOBODY {
                     self.note(stopped - 1, Mark::Crash, "stops for good");
                 }
-                self.note(stopped.max(1) - 1, Mark::Plain, "faults stop");
+                self.note(stopped.max(1) - 1, Mark::Plain, FAULTS_STOP);
             }
         }
     }
@@ -263,7 +265,7 @@ impl Narrator<'_, Kraft, State> {
         let (before, after) = (self.before, self.after);
         let sender = &before.nodes[candidate];
         let (was, is) = (&before.nodes[voter], &after.nodes[voter]);
-        self.receive(candidate, voter, &vote_text(candidate, sender));
+        self.receive(candidate, voter, &vote_text(sender));
         let epoch = is.ballot.epoch;
         if sender.asked < was.ballot.epoch {
             return self.message(voter, candidate, &format!("VoteRejected epoch={epoch}"));
@@ -289,7 +291,8 @@ impl Narrator<'_, Kraft, State> {
         if is.role == role::CANDIDATE && (was.role, was.ballot.epoch) != (is.role, epoch)
             || is.leads() && was.ballot.epoch != epoch
         {
-            self.note(index, Mark::Plain, format!("is a candidate in epoch {epoch}"));
+            let role = if was.leads() && is.leads() { "stays leader" } else { "is a candidate" };
+            self.note(index, Mark::Plain, format!("{role} in epoch {epoch}"));
         }
         if is.role == role::FOLLOWER && (was.role, was.ballot.epoch) != (is.role, epoch) {
             self.note(index, Mark::Plain, format!("follows {} in epoch {epoch}", voter_name(is.leader)));
@@ -306,11 +309,11 @@ impl Narrator<'_, Kraft, State> {
             self.note(index, Mark::Append, format!("appends {} at offset {end}", tail(is.log, end)));
         }
         if is.high_watermark != was.high_watermark && !restarted {
-            let text = format!("high watermark {} → {}", was.high_watermark, is.high_watermark);
+            let text = narration::moves("high watermark", was.high_watermark, is.high_watermark);
             self.note(index, Mark::Commit, text);
         }
         if is.asked > was.asked {
-            self.broadcast(index, &vote_text(index, is));
+            self.broadcast(index, &vote_text(is));
         }
         if elected && self.model.rules.begin_quorum != BeginQuorum::Never {
             self.broadcast(index, &begin_text(epoch, index as u8 + 1));

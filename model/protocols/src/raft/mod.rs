@@ -206,5 +206,21 @@ impl Family for Raft {
         rules::GRANULARITIES
     }
 
+    #[inline]
+    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+        // Only a timer has a guard that is not a bound or a reduction.
+        let always_allowed = !matches!(action, Action::Timeout(_)) || !state.is_stable();
+        let models = [self.forgets, false].map(|forgets| Self { forgets, ..*self });
+        let mut outcomes =
+            models.map(|model| crate::family::outcomes(&model, state, action, always_allowed)).concat();
+        // A request that will be rejected may be in flight first.
+        if let Action::SendAppend(leader, peer) = action {
+            let (mut sent, request) = (*state, self.append_request(state, leader.into(), peer.into()));
+            sent.send(request, self.bounds.messages);
+            outcomes.extend((!self.bounds.atomic && request.parts().entry.is_some()).then_some(sent));
+        }
+        outcomes
+    }
+
     forward_to_modules!();
 }

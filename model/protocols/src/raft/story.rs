@@ -1,7 +1,7 @@
 //! Renders a trace as a story, with one lane per server and labels for the states of the paper's Figure 8.
 
 use crate::check::Walk;
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 use crate::voting::NOBODY;
 
@@ -117,12 +117,12 @@ impl Narrator<'_, Raft, State> {
             }
             Action::PowerLoss(server) => {
                 let lost = before.unflushed(server.into());
-                let text = format!("loses power; unflushed entries lost: {lost}");
+                let text = format!("loses power, with {lost} of its entries not on disk");
                 self.note(server, Mark::Crash, text);
                 self.note(server, Mark::Restart, "restarts as a follower");
             }
             Action::Flush(server) => self.note(server, Mark::Plain, "flushes its log"),
-            Action::Stabilise => self.note(0_u8, Mark::Plain, "the network becomes stable"),
+            Action::Stabilise => self.note(0_u8, Mark::Plain, FAULTS_STOP),
         }
         let restarted = matches!(action, Action::Restart(_) | Action::PowerLoss(_));
         for server in 0..usize::from(model.bounds.nodes) {
@@ -188,10 +188,8 @@ impl Narrator<'_, Raft, State> {
             self.note(server, Mark::Append, format!("appends {}", texts(new)));
         }
         let (old, new) = (before.commit(server), after.commit(server));
-        if new > old {
-            self.note(server, Mark::Commit, format!("commits up to {new}"));
-        } else if new < old {
-            self.note(server, Mark::Commit, format!("commitIndex goes back to {new}"));
+        if new != old {
+            self.note(server, Mark::Commit, narration::moves("commitIndex", old, new));
         }
     }
 }
@@ -202,7 +200,7 @@ fn text_of(message: Message) -> String {
     let parts = message.parts();
     let (term, index, log_term) = (parts.term, parts.index, parts.log_term);
     match (parts.kind, parts.yes) {
-        (Kind::VoteRequest, _) => format!("RequestVote term={term} last={index}@{log_term}"),
+        (Kind::VoteRequest, _) => format!("RequestVote term={term} last-index={index} last-term={log_term}"),
         (Kind::VoteReply, true) => format!("vote granted term={term}"),
         (Kind::VoteReply, false) => format!("vote refused term={term}"),
         (Kind::Append, _) => {
@@ -210,7 +208,10 @@ fn text_of(message: Message) -> String {
                 Entry::NONE => String::new(),
                 entry => entry_text(entry),
             };
-            format!("AppendEntries term={term} prev={index}@{log_term} [{entry}] commit={}", parts.commit)
+            format!(
+                "AppendEntries term={term} prev={index} prev-term={log_term} [{entry}] commit={}",
+                parts.commit
+            )
         }
         (Kind::AppendReply, true) => format!("success term={term} match={index}"),
         (Kind::AppendReply, false) => format!("refused term={term} prev={index}"),

@@ -202,6 +202,16 @@ impl<P: Protocol> Family for Reconfig<P> {
         P::CONTROLS
     }
 
+    #[inline]
+    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+        crate::family::outcomes(
+            self,
+            state,
+            action,
+            matches!(action, Action::Restart(_) | Action::Fetch { .. } | Action::Replicate { .. }),
+        )
+    }
+
     fn readable(&self, state: &State) -> ReadableState {
         self.machine.to_readable(state)
     }

@@ -55,9 +55,9 @@ impl Voters {
         each(self.ids()).map(move |node| (node, has(self.new_disks(), node)))
     }
 
-    /// The voters; in a joint configuration, C-new.
+    /// The voters; in a joint configuration, C-new. Each node is one bit.
     #[inline]
-    pub(crate) fn incoming(self) -> Nodes {
+    pub fn incoming(self) -> u8 {
         self.0 as u8 & 15
     }
 

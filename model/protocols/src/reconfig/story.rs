@@ -102,7 +102,11 @@ impl Narrator<'_, Machine, State> {
                 for leader in each(before.leaders() & !after.leaders()) {
                     self.note(leader, Mark::Deposed, "has lost contact with its quorum, and steps down");
                 }
-                self.note(node, Mark::Timeout, machine.word("fetch timeout", "election timeout"));
+                self.note(
+                    node,
+                    Mark::Timeout,
+                    machine.word("has a fetch timeout", "has an election timeout"),
+                );
                 if after.nodes[usize::from(node)].forgot_vote == 1 {
                     self.note(node, Mark::Plain, "forgets its vote");
                 }
@@ -127,7 +131,7 @@ impl Narrator<'_, Machine, State> {
             Action::Read(node) => {
                 let leader = &before.nodes[usize::from(node)];
                 let text = format!(
-                    "serves a read at index {}; {} is committed",
+                    "serves a read at index {}, while index {} is committed",
                     leader.commit,
                     before.committed.len()
                 );
@@ -153,7 +157,9 @@ impl Narrator<'_, Machine, State> {
             self.deposed(peer);
             self.message(peer, node, "granted");
         }
-        self.note(node, Mark::Elected, format!("leads {word} {epoch}"));
+        let peers: Vec<String> = each(votes).map(|peer| format!("n{}", peer + 1)).collect();
+        let peers = if peers.is_empty() { "no other node".to_owned() } else { peers.join(" and ") };
+        self.note(node, Mark::Elected, format!("leads {word} {epoch}, elected by {peers}"));
         self.changes(node);
     }
 
@@ -194,10 +200,10 @@ impl Narrator<'_, Machine, State> {
                 let records = machine.records(server.log, offset, offset + 1);
                 format!("Records [{records}] hw={}", self.after.nodes[leader].commit)
             }
-            Response::Diverging { epoch, end } => format!("Diverging end={end}@{epoch}"),
+            Response::Diverging { epoch, end } => format!("Diverging end={end} last-epoch={epoch}"),
             Response::Snapshot => {
                 let (end, voters) = (server.snapshot, voters_text(server.snapshot_voters));
-                format!("Snapshot end={end}@{} voters={voters}", server.log.epoch_before(end))
+                format!("Snapshot end={end} last-epoch={} voters={voters}", server.log.epoch_before(end))
             }
         };
         self.transmit(leader, follower, &text, answered);
@@ -224,7 +230,7 @@ impl Narrator<'_, Machine, State> {
         let (entry, prev_term) =
             (self.model.records(sender.log, prev, prev + 1), sender.log.epoch_before(prev));
         let text = format!(
-            "AppendEntries term={} prev={prev}@{prev_term} [{entry}] commit={}",
+            "AppendEntries term={} prev={prev} prev-term={prev_term} [{entry}] commit={}",
             sender.epoch, sender.commit
         );
         self.message(leader, follower, &text);
@@ -260,7 +266,7 @@ impl Narrator<'_, Machine, State> {
         }
         if new.commit > old.commit {
             let name = machine.word("high watermark", "commitIndex");
-            self.note(node, Mark::Commit, format!("{name} {} → {}", old.commit, new.commit));
+            self.note(node, Mark::Commit, narration::moves(name, old.commit, new.commit));
         }
         if old.leads() && !new.leads() && new.epoch == old.epoch {
             self.note(node, Mark::Deposed, "resigns, since its removal is committed");
@@ -271,6 +277,10 @@ impl Narrator<'_, Machine, State> {
     #[inline]
     fn end(&self, node: usize) -> String {
         let (epoch, offset) = self.model.log_end(&self.before.nodes[node]);
-        format!("{}={offset}@{epoch}", self.model.word("end", "last"))
+        format!(
+            "{}={offset} last-{}={epoch}",
+            self.model.word("end", "last-index"),
+            self.model.word("epoch", "term")
+        )
     }
 }

@@ -225,5 +225,20 @@ impl Family for Zab {
         rules::GRANULARITIES
     }
 
+    #[inline]
+    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+        let mut outcomes = crate::family::outcomes(self, state, action, false);
+        // A synchronisation's first packet may always arrive alone. The search tries that only under these rules.
+        if matches!(action, Action::AckEpoch { .. }) {
+            let rules = Rules {
+                failed_sync: rules::FailedSync::MemoryCounts,
+                last_zxid: rules::LastZxid::OfDiff,
+                ..self.rules
+            };
+            outcomes.extend(crate::family::outcomes(&Self::new(self.bounds, rules), state, action, false));
+        }
+        outcomes
+    }
+
     forward_to_modules!();
 }

@@ -6,7 +6,7 @@ use super::rules::{Commits, EpochWrite, Forwarding};
 use super::state::{
     History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, ghost, phase,
 };
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 
 /// The name for a server index: `n1` for 0.
@@ -79,6 +79,10 @@ impl Zab {
         }
         if server.learns() {
             fields.push(("leader".to_owned(), server_name(usize::from(server.leader - 1))));
+        }
+        if server.unlisted != 0 {
+            let unlisted = (0..server.log.len()).filter(|index| server.unlisted >> index & 1 == 1);
+            fields.push(("left out of DIFFs".to_owned(), names(unlisted.map(|index| server.log.get(index)))));
         }
         if server.claimed != 0 {
             fields.push(("claims".to_owned(), zxid_name(server.claimed)));
@@ -155,7 +159,7 @@ impl Narrator<'_, Zab, State> {
         match action {
             Action::Elect { leader, follower } | Action::Join { leader, follower } => {
                 if matches!(action, Action::Elect { .. }) {
-                    let text = format!("is elected, with {}", server_name(follower.into()));
+                    let text = format!("is elected with the vote of {}", server_name(follower.into()));
                     self.note(leader, Mark::Elected, text);
                 } else {
                     let text = format!("finds the leader {}", server_name(leader.into()));
@@ -179,7 +183,7 @@ impl Narrator<'_, Zab, State> {
                 if matches!(action, Action::CrashInSync { .. }) {
                     let epoch_first = model.rules.epoch_write == EpochWrite::BeforeTransactions;
                     let wrote = if epoch_first { "its current epoch" } else { "the transactions" };
-                    self.note(learner, Mark::Crash, format!("writes {wrote}, and crashes"));
+                    self.note(learner, Mark::Crash, format!("crashes after writing {wrote}"));
                     self.note(learner, Mark::Restart, "restarts");
                 }
             }
@@ -239,7 +243,7 @@ impl Narrator<'_, Zab, State> {
                 if stopped != 0 {
                     self.note(stopped - 1, Mark::Crash, "stops for good");
                 }
-                self.note(stopped.max(1) - 1, Mark::Plain, "faults stop");
+                self.note(stopped.max(1) - 1, Mark::Plain, FAULTS_STOP);
             }
         }
     }
@@ -266,7 +270,7 @@ impl Narrator<'_, Zab, State> {
             self.note(server, Mark::Plain, format!("accepts epoch {}", is.accepted));
         }
         if was.current != is.current && is.is_up() {
-            self.note(server, Mark::Plain, format!("is in epoch {}", is.current));
+            self.note(server, Mark::Plain, format!("enters epoch {}", is.current));
         }
         if !crashed && !is.log.starts_with(was.log) {
             let kept = was.log.common(is.log);
@@ -274,7 +278,7 @@ impl Narrator<'_, Zab, State> {
         }
         let end = was.log.common(is.log);
         if !crashed && is.log.len() > end {
-            self.note(server, Mark::Append, format!("has {}", tail(is.log, end)));
+            self.note(server, Mark::Append, format!("appends {}", tail(is.log, end)));
         }
         if is.phase == phase::ESTABLISHED && was.phase != is.phase {
             self.note(server, Mark::Elected, format!("is established in epoch {}", is.epoch));
@@ -285,7 +289,7 @@ impl Narrator<'_, Zab, State> {
         }
         let new_flags = self.after.stain & !self.before.stain;
         if new_flags & ghost::STREAM_BROKEN != 0 && was.learns() && was != is {
-            self.note(server, Mark::Plain, "received an unexpected packet");
+            self.note(server, Mark::Plain, "gets a packet that does not continue its log");
         }
     }
 

@@ -2,14 +2,14 @@
 
 use crate::check::Walk;
 use crate::coordination::{Ephemeral, Link};
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, Mark, Storyboard};
 
 use super::state::{
     Broker, DEPOSED_ACTED, EPOCH_WENT_BACK, NOT_IN_ISR, PartitionState, Phase, REGISTERED, RequestState,
     State, TWO_LEADERS, UNAWARE,
 };
-use super::{Action, ZkController};
+use super::{Action, PartitionWrite, TreeFence, ZkController};
 
 // The labels of the two watch events.
 const CONTROLLER_DELETED: &str = "/controller deleted";
@@ -41,7 +41,7 @@ impl Storyboard for ZkController {
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         Narrator::collect(self, before, after, |narrator| {
             narrator.step(action);
-            narrator.violations();
+            narrator.violations(action);
         })
     }
 
@@ -118,6 +118,17 @@ fn node(node: Ephemeral) -> String {
     format!("b{}{}", broker + 1, node.tie().remark())
 }
 
+/// A write, with the conditions that the rules in force put on it.
+#[inline]
+fn guarded(write: &str, guards: &[Option<String>]) -> String {
+    let guards: Vec<&str> = guards.iter().flatten().map(String::as_str).collect();
+    if guards.is_empty() {
+        format!("{write}, unconditionally")
+    } else {
+        format!("{write}, if {}", guards.join(" and "))
+    }
+}
+
 #[inline]
 fn request_text(request: &RequestState) -> String {
     let RequestState { controller_epoch, partition, state, .. } = request;
@@ -143,7 +154,7 @@ impl Narrator<'_, ZkController, State> {
             Action::Race { broker, answered } => self.race(broker, answered),
             Action::Increment { broker } => {
                 self.call(broker, zk, "increment /controller_epoch", &format!("epoch {}", after.epoch));
-                self.note(broker, Mark::Elected, format!("controller of epoch {}", after.epoch));
+                self.note(broker, Mark::Elected, format!("is the controller of epoch {}", after.epoch));
             }
             Action::Watch { broker } => {
                 let response = if before.controller.exists() { "yes" } else { "no node" };
@@ -165,7 +176,7 @@ impl Narrator<'_, ZkController, State> {
                 self.note(lane, Mark::Plain, "learns that its session was replaced");
                 self.resigned(lane);
                 if after.brokers[lane].phase.believes() {
-                    self.note(lane, Mark::Plain, "and stays controller");
+                    self.note(lane, Mark::Plain, "stays controller");
                 }
             }
             Action::Restore { broker } => {
@@ -207,14 +218,17 @@ impl Narrator<'_, ZkController, State> {
             }
             Action::Shrink { broker, partition, dropped } => {
                 let written = after.partitions[usize::from(partition)].unpack();
-                let request = format!("p{partition}: drop b{} from the ISR", dropped + 1);
+                let known = before.brokers[usize::from(broker)].role[usize::from(partition)].unpack().version;
+                let guard = (self.model.rules.isr_write == PartitionWrite::Conditional)
+                    .then(|| format!("version {known}"));
+                let request = guarded(&format!("p{partition}: drop b{} from the ISR", dropped + 1), &[guard]);
                 self.call(broker, zk, &request, &format!("version {}", written.version));
-                self.note(zk, Mark::Append, format!("p{partition} {}", text(&written)));
+                self.note(zk, Mark::Append, format!("stores p{partition} {}", text(&written)));
             }
             Action::Connect { broker } => self.connect(broker),
             Action::Disconnect { broker } => {
                 self.lose_events(broker);
-                self.note(broker, Mark::Timeout, "connection lost");
+                self.note(broker, Mark::Timeout, "loses its connection");
             }
             Action::Pause { broker } => self.note(broker, Mark::Timeout, "pauses"),
             Action::Resume { broker } => self.note(broker, Mark::Restart, "resumes"),
@@ -228,14 +242,14 @@ impl Narrator<'_, ZkController, State> {
             }
             Action::Expire { broker } => {
                 self.lose_events(broker);
-                self.note(zk, Mark::Expire, format!("session of b{} expires", broker + 1));
+                self.note(zk, Mark::Expire, format!("expires the session of b{}", broker + 1));
                 self.deletions();
             }
             Action::ExpireFormer { broker } => {
-                self.note(zk, Mark::Expire, format!("former session of b{} expires", broker + 1));
+                self.note(zk, Mark::Expire, format!("expires a former session of b{}", broker + 1));
                 self.deletions();
             }
-            Action::Stabilise => self.note(zk, Mark::Plain, "faults stop"),
+            Action::Stabilise => self.note(zk, Mark::Plain, FAULTS_STOP),
         }
     }
 
@@ -247,11 +261,16 @@ impl Narrator<'_, ZkController, State> {
             self.call(broker, zk, request, &format!("node exists: {}", node(before.controller)));
         } else {
             self.message(lane, zk, request);
-            self.note(zk, Mark::Append, format!("/controller=b{} epoch {}", broker + 1, after.epoch));
+            let epoch = if after.epoch == before.epoch {
+                String::new()
+            } else {
+                format!(" with epoch {}", after.epoch)
+            };
+            self.note(zk, Mark::Append, format!("creates /controller for b{}{epoch}", broker + 1));
             self.transmit(zk, lane, "created", answered);
         }
         if after.brokers[lane].phase == Phase::WON {
-            let text = format!("controller of epoch {}", after.brokers[lane].epoch);
+            let text = format!("is the controller of epoch {}", after.brokers[lane].epoch);
             self.note(lane, Mark::Elected, text);
         }
     }
@@ -262,11 +281,16 @@ impl Narrator<'_, ZkController, State> {
             (self.before, self.after, usize::from(broker), usize::from(partition));
         let me = &before.brokers[lane];
         let known = me.cache[slot].unpack();
-        let request =
-            format!("p{partition}: elect, if controller epoch {} and version {}", me.epoch, known.version);
+        let rules = &self.model.rules;
+        let guards = [
+            (rules.tree_fence == TreeFence::EpochVersion).then(|| format!("controller epoch {}", me.epoch)),
+            (rules.election_write == PartitionWrite::Conditional)
+                .then(|| format!("version {}", known.version)),
+        ];
+        let request = guarded(&format!("p{partition}: elect"), &guards);
         if after.partitions[slot] != before.partitions[slot] {
             self.call(broker, self.zk(), &request, "done");
-            let text = format!("p{partition} {}", text(&after.partitions[slot].unpack()));
+            let text = format!("stores p{partition} {}", text(&after.partitions[slot].unpack()));
             self.note(self.zk(), Mark::Append, text);
         } else if after.brokers[lane].phase == Phase::STANDBY {
             self.call(broker, self.zk(), &request, "rejected: controller epoch");
@@ -313,11 +337,11 @@ impl Narrator<'_, ZkController, State> {
     fn deletions(&mut self) {
         let (before, after) = (self.before, self.after);
         if before.controller.exists() && !after.controller.exists() {
-            self.note(self.zk(), Mark::Expire, "/controller is deleted");
+            self.note(self.zk(), Mark::Expire, "deletes /controller");
         }
         for broker in 0..self.zk() {
             if before.ids[broker].exists() && !after.ids[broker].exists() {
-                self.note(self.zk(), Mark::Expire, format!("/brokers/ids/{} is deleted", broker + 1));
+                self.note(self.zk(), Mark::Expire, format!("deletes /brokers/ids/{}", broker + 1));
             }
             if before.brokers[broker].phase == Phase::WATCHING && after.brokers[broker].phase == Phase::WOKEN
             {
@@ -359,17 +383,23 @@ impl Narrator<'_, ZkController, State> {
 
     /// Narrates the violations that this step caused.
     #[inline]
-    fn violations(&mut self) {
+    fn violations(&mut self, action: &Action) {
+        let request = if let Action::Deliver { slot, .. } = *action {
+            self.before.requests[usize::from(slot)].unpack()
+        } else {
+            None
+        };
+        let lane = request.map_or(self.zk(), |request| request.to.into());
         let new = self.after.stain & !self.before.stain;
         let texts = [
-            (DEPOSED_ACTED, "a deposed controller's change took effect"),
-            (TWO_LEADERS, "a second leader in the same leader epoch"),
-            (NOT_IN_ISR, "the elected leader is not in the ISR"),
-            (EPOCH_WENT_BACK, "the leader epoch decreased"),
+            (DEPOSED_ACTED, "has accepted a deposed controller's change"),
+            (TWO_LEADERS, "is the second leader of that leader epoch"),
+            (NOT_IN_ISR, "now names a leader that was not in the ISR"),
+            (EPOCH_WENT_BACK, "now has a lower leader epoch"),
         ];
         for (bit, text) in texts {
             if new & bit != 0 {
-                self.note(self.zk(), Mark::Plain, text);
+                self.note(lane, Mark::Plain, text);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::check::Walk;
 use crate::coordination::Link;
-use crate::narration::{self, Narrator};
+use crate::narration::{self, FAULTS_STOP, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, Mark, Storyboard};
 
 use super::state::{Client, PARENT, Phase, STALE_WRITE, State};
@@ -107,11 +107,11 @@ impl Narrator<'_, ZkElection, State> {
                 }
                 let own = name(after, after.created);
                 self.message(lane, zk, "create /election/n_");
-                self.note(zk, Mark::Append, format!("{own} of n{}", client + 1));
+                self.note(zk, Mark::Append, format!("creates {own} for n{}", client + 1));
                 let text = format!("created {own}");
                 self.transmit(zk, lane, &text, answered);
                 if !answered {
-                    self.note(lane, Mark::Timeout, "connection lost");
+                    self.note(lane, Mark::Timeout, "loses its connection");
                 }
             }
             Action::List { client } => {
@@ -120,7 +120,7 @@ impl Narrator<'_, ZkElection, State> {
                 self.call(lane, zk, "getChildren /election", &format!("children {}", list.join(" ")));
                 match is(client).phase {
                     Phase::LEADING => self.note(lane, Mark::Elected, "leads"),
-                    Phase::IDLE => self.note(lane, Mark::Plain, "its own offer is missing"),
+                    Phase::IDLE => self.note(lane, Mark::Plain, "finds its own offer missing"),
                     _ => {
                         let text = format!("will watch {}", name(after, is(client).target));
                         self.note(lane, Mark::Plain, text);
@@ -147,7 +147,11 @@ impl Narrator<'_, ZkElection, State> {
             }
             Action::Write { client } => {
                 let stale = after.stain & !before.stain & STALE_WRITE != 0;
-                self.message(usize::from(client), zk + 1, &format!("write token={}", after.token));
+                self.message(
+                    usize::from(client),
+                    zk + 1,
+                    &format!("write token={}", before.number(was(client).own)),
+                );
                 let text = if stale { "accepts the write of an older leader" } else { "accepts" };
                 self.note(zk + 1, Mark::Commit, text);
             }
@@ -168,7 +172,7 @@ impl Narrator<'_, ZkElection, State> {
             Action::Connect { client } => self.connect(client),
             Action::Disconnect { client } => {
                 self.lose_event(client);
-                self.note(client, Mark::Timeout, "connection lost");
+                self.note(client, Mark::Timeout, "loses its connection");
             }
             Action::Pause { client } => self.note(client, Mark::Timeout, "pauses"),
             Action::Resume { client } => self.note(client, Mark::Restart, "resumes"),
@@ -178,18 +182,18 @@ impl Narrator<'_, ZkElection, State> {
             }
             Action::Expire { client } => {
                 self.lose_event(client);
-                self.note(zk, Mark::Expire, format!("session of n{} expires", client + 1));
+                self.note(zk, Mark::Expire, format!("expires the session of n{}", client + 1));
                 if was(client).link == Link::PAUSED {
                     self.note(client, Mark::Timeout, "is unaware that its session expired");
                 }
                 self.deletions();
             }
             Action::ExpireFormer { .. } => {
-                self.note(zk, Mark::Expire, "a former session expires");
+                self.note(zk, Mark::Expire, "expires a former session");
                 self.deletions();
             }
             Action::Outage => {
-                self.note(zk, Mark::Crash, "the service stops");
+                self.note(zk, Mark::Crash, "stops");
                 for client in 0..zk as u8 {
                     self.lose_event(client);
                 }
@@ -198,7 +202,7 @@ impl Narrator<'_, ZkElection, State> {
                 let text = if storm { "restarts: every session has expired" } else { "restarts" };
                 self.note(zk, if storm { Mark::Expire } else { Mark::Restart }, text);
             }
-            Action::Stabilise => self.note(zk, Mark::Plain, "faults stop"),
+            Action::Stabilise => self.note(zk, Mark::Plain, FAULTS_STOP),
         }
     }
 
@@ -214,7 +218,7 @@ impl Narrator<'_, ZkElection, State> {
             self.note(lane, Mark::Deposed, "learns that it does not lead");
         }
         if is.phase == Phase::DEAF {
-            self.note(lane, Mark::Plain, "its watch is not registered again");
+            self.note(lane, Mark::Plain, "does not register its watch again");
         }
     }
 
@@ -228,7 +232,7 @@ impl Narrator<'_, ZkElection, State> {
     #[inline]
     fn deletions(&mut self) {
         for offer in self.before.children().filter(|offer| !self.after.exists(*offer)) {
-            self.note(self.zk(), Mark::Expire, format!("{} is deleted", name(self.before, offer)));
+            self.note(self.zk(), Mark::Expire, format!("deletes {}", name(self.before, offer)));
         }
         for lane in 0..self.zk() {
             let (was, is) = (self.before.clients[lane], self.after.clients[lane]);

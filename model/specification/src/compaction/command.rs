@@ -4,12 +4,13 @@ use clap::value_parser;
 
 use super::Compaction;
 use crate::check::{Outcome, Search};
+use crate::explain::{self, Switchable};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Rule {
-    /// A follower copies its log again when it meets a gap
+    /// A follower copies its log again when it meets a gap (compaction/replica/6)
     Recopy,
-    /// A leader keeps tombstones while a follower is behind
+    /// A leader keeps tombstones while a follower is behind (compaction/replica/6)
     KeepTombstones,
 }
 
@@ -45,5 +46,17 @@ impl Options {
         };
         let flags = |nodes, records| format!("--nodes {nodes} --records {records}");
         self.search.run(vec![(flags(self.nodes, self.records), model)], self.without.map(|_| flags(3, 3)))
+    }
+}
+
+impl Switchable for Compaction {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        // Without --recopy both are off, and that is Kafka's protocol.
+        let off = if self.recopies { Rule::KeepTombstones } else { Rule::Recopy };
+        Vec::from_iter((self.recopies != self.keeps_tombstones).then(|| explain::of_flag("compaction", &off)))
+    }
+
+    fn restored(&self, _: Option<usize>) -> Self {
+        Self { recopies: true, keeps_tombstones: true, ..*self }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Groups;
 use super::bounds::{Bounds, GivenBounds, Protocol};
+use crate::explain::{self, Switchable};
 use crate::options::{Invariant, Switch, Tables};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,5 +115,16 @@ impl Groups {
 
     pub(super) fn is_classic(&self) -> bool {
         self.bounds.protocol != Protocol::Consumer
+    }
+}
+
+impl Switchable for Groups {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        let off = Self::RULES.iter().filter(|row| self.rule_off == Some(row.rule));
+        off.map(|row| explain::quoted(row.name, row.clause)).collect()
+    }
+
+    fn restored(&self, _: Option<usize>) -> Self {
+        Self { bounds: self.bounds, rule_off: None, only: Vec::new() }
     }
 }

@@ -4,6 +4,7 @@ use clap::value_parser;
 
 use super::{Bounds, Isr, Rule, Settings};
 use crate::check::{Outcome, Search, usage};
+use crate::explain::{self, Switchable};
 use crate::options::RuleSet;
 
 #[derive(Debug, clap::Args)]
@@ -138,4 +139,27 @@ fn flags(bounds: Bounds) -> String {
         "--nodes {nodes} --min-isr {min_isr} --epochs {epochs} --records {records} --changes {changes} \
          --crashes {crashes} --min-isr-changes {min_isr_changes} --fetches {fetches} --proposals {proposals}{moves}"
     )
+}
+
+impl Switchable for Isr {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        let settings =
+            [(self.settings.unclean_election, "election"), (self.settings.acks != super::Acks::All, "acks")];
+        let settings = settings
+            .into_iter()
+            .filter(|(is_set, _)| *is_set)
+            .filter_map(|(_, name)| explain::named("isr", name));
+        self.rules_off.iter().map(|rule| explain::of_flag("isr", rule)).chain(settings).collect()
+    }
+
+    fn restored(&self, rule: Option<usize>) -> Self {
+        let (mut model, mut places) = (self.clone(), 0..);
+        let mut stays_off = || rule.is_some() && places.next() != rule;
+        model.rules_off.retain(|_| stays_off());
+        model.settings.unclean_election = self.settings.unclean_election && stays_off();
+        if !stays_off() {
+            model.settings.acks = super::Acks::All;
+        }
+        model
+    }
 }

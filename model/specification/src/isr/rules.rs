@@ -79,17 +79,17 @@ pub enum Rule {
     ElrLife,
     /// A broker returns under a new broker epoch (E25)
     Registration,
-    /// Changing min.insync.replicas empties the ELR (KAFKA-16540)
+    /// Changing min.insync.replicas empties the ELR (isr/elr/3; KAFKA-16540)
     ClearElr,
-    /// A leader that goes straight to a later epoch forgets its followers (not in Kafka)
+    /// A leader that goes straight to a later epoch forgets its followers (isr/commit/3; not in Kafka)
     ReElection,
-    /// Metadata that repeats the leader's partition epoch leaves its proposal pending (not in Kafka)
+    /// Metadata that repeats the leader's partition epoch leaves its proposal pending (isr/commit/1; not in Kafka)
     RepeatedPartitionEpoch,
-    /// A fetch's broker epoch is compared with that of the last fetch (not in Kafka)
+    /// A fetch's broker epoch is compared with that of the last fetch (isr/fetch/3; not in Kafka)
     FetchedBrokerEpoch,
-    /// Raising min.insync.replicas bumps the partition epoch (not in Kafka)
+    /// Raising min.insync.replicas bumps the partition epoch (isr/elr/4; not in Kafka)
     MinIsrEpoch,
-    /// A leader applies min.insync.replicas before an ISR that arrives with it (not in Kafka)
+    /// A leader applies min.insync.replicas before an ISR that arrives with it (isr/elr/4; not in Kafka)
     MinIsrFirst,
     /// A reassignment waits for its adding replicas (isr/reassign/2, KIP-455)
     AddingInIsr,

@@ -8,7 +8,12 @@ use super::{Action, Broker, BrokerId, Controller, Fetch, Fetched, Message, Outco
 
 pub(super) fn redraw(start: &State, steps: &[(Action, State)], story: &mut Story) {
     let views = |state: &State| {
-        state.brokers.iter().map(broker_view).chain([controller_view(&state.controller)]).collect()
+        state
+            .brokers
+            .iter()
+            .map(broker_view)
+            .chain([with_promises(controller_view(&state.controller), state)])
+            .collect()
     };
     let names = (0..start.brokers.len()).map(Some).chain([None]).map(name);
     story.lanes = names.map(|name| Lane { name, kind: LaneKind::Node }).collect();
@@ -90,8 +95,20 @@ fn events(before: &State, action: &Action, after: &State) -> Vec<Event> {
         }
         _ => note(deed(action)),
     }];
+    let was = &before.controller;
+    if after
+        .controller
+        .leader
+        .is_some_and(|id| was.leader != Some(id) && !was.isr.contains(&id) && !was.elr.contains(&id))
+    {
+        events.push(Event::Note {
+            lane: lane(None),
+            mark: Mark::Expire,
+            text: "has held an unclean election".into(),
+        });
+    }
     let acknowledged = after.history.acknowledged.difference(&before.history.acknowledged);
-    events.extend(acknowledged.map(|value| note((Mark::Commit, format!("x{value} is acknowledged")))));
+    events.extend(acknowledged.map(|value| note((Mark::Commit, format!("acknowledges x{value}")))));
     let sent = after.messages.iter().filter(|message| !before.messages.contains(message));
     events.extend(sent.map(parts).map(|(from, to, text)| Event::Send { from, to, text }));
     events
@@ -116,7 +133,9 @@ fn text(message: &Message) -> String {
             Fetched::Records(Some(Record { leader_epoch, value })) => {
                 format!("Records [x{value}@{leader_epoch}] hw={hw}")
             }
-            Fetched::Diverging { epoch, end_offset } => format!("Diverging end={end_offset}@{epoch} hw={hw}"),
+            Fetched::Diverging { epoch, end_offset } => {
+                format!("Diverging end={end_offset} last-epoch={epoch} hw={hw}")
+            }
         },
         Message::AlterPartition { proposal, .. } => {
             format!("AlterPartition partition-epoch={} isr={}", proposal.partition_epoch, set(&proposal.isr))
@@ -166,6 +185,17 @@ fn controller_view(controller: &Controller) -> LaneView {
         fields.extend(moves.map(|(name, ids)| (name.into(), set(ids))));
     }
     LaneView { up: true, role: "active".into(), fields, log: None }
+}
+
+/// Adds the records that clients rely on.
+fn with_promises(mut view: LaneView, state: &State) -> LaneView {
+    for (name, values) in
+        [("acknowledged", &state.history.acknowledged), ("readable so far", &state.history.read)]
+    {
+        let values: Vec<String> = values.iter().map(|value| format!("x{value}")).collect();
+        view.fields.extend((!values.is_empty()).then(|| (name.into(), values.join(" "))));
+    }
+    view
 }
 
 fn name(id: Option<BrokerId>) -> String {

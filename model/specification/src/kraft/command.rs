@@ -7,6 +7,7 @@ use highwater_stateright::story::Story;
 use super::properties::INVARIANTS;
 use super::{Action, Bounds, Difference, Flaw, Kraft, State, availability, story, symmetry};
 use crate::check::{Outcome, Search, Specification, usage};
+use crate::explain::{self, Switchable};
 use crate::options::{Given, RuleSet, given_bounds};
 
 impl Specification for Kraft {
@@ -114,5 +115,26 @@ impl Options {
             models.push((GivenBounds::flags(&bounds), Kraft { bounds, flaw, differences, only }));
         }
         self.search.run(models, flaw.map(|row| GivenBounds::flags(&row.3)))
+    }
+}
+
+impl Switchable for Kraft {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        let flaws = Flaw::ALL.iter().filter(|row| self.flaw == Some(row.1));
+        let flaws =
+            flaws.map(|row| explain::named("kraft", row.2).unwrap_or_else(|| explain::quoted(row.2, "")));
+        let differences = self
+            .differences
+            .iter()
+            .map(|one| explain::quoted(&explain::of_flag("kraft", one).name, one.clause()));
+        differences.chain(flaws).collect()
+    }
+
+    fn restored(&self, rule: Option<usize>) -> Self {
+        let (mut model, mut places) = (self.clone(), 0..);
+        let mut stays_off = || rule.is_some() && places.next() != rule;
+        model.differences.retain(|_| stays_off());
+        model.flaw = self.flaw.filter(|_| stays_off());
+        model
     }
 }

@@ -55,6 +55,23 @@ impl Difference {
         }
     }
 
+    /// The clause that it departs from.
+    pub(super) fn clause(self) -> &'static str {
+        match self {
+            VotersUnreadAfterTruncation => "kraft/voters/2",
+            FollowerRestartsAsCandidate => "kraft/vote/1",
+            ObserverNeverTimesOut => "kraft/prevote/2",
+            LeavingVoterNeverCampaigns | RemovedLeaderStays => "kraft/voters/4",
+            CaughtUpOnce => "kraft/voters/5",
+            LeaderCountsBeforeFlush => "kraft/flush/2",
+            ResignedRaisesEpoch | ProspectiveAfterVoting => "kraft/prevote/1",
+            PreVoteRejectedAfterResignation => "kraft/epoch/8",
+            LeaderStartsWithoutHighWatermark => "kraft/commit/4",
+            TruncatesToOwnEpochEnd => "kraft/fetch/3",
+            EpochBeforeVoterKey => "kraft/voters/8",
+        }
+    }
+
     /// Bounds at which it changes some step.
     pub fn bounds(self) -> Bounds {
         let plain = Bounds::PLAIN;

@@ -67,8 +67,16 @@ fn events(before: &State, action: &Action, after: &State) -> Vec<Event> {
     if is.is_leader() && !was.is_leader() {
         events.push(note(Mark::Elected, &format!("is elected in epoch {}", is.epoch)));
     }
-    if after.history.committed != before.history.committed {
-        events.push(note(Mark::Commit, &format!("commits up to offset {}", is.high_watermark)));
+    if matches!(action, Action::Receive(_) | Action::Duplicate(_)) && !is.log.starts_with(&was.log) {
+        let kept = was.log.iter().zip(&is.log).take_while(|(one, other)| one == other).count();
+        events.push(note(Mark::Truncate, &format!("truncates its log at offset {kept}")));
+    }
+    if is.high_watermark != was.high_watermark && !matches!(action, Action::Restart(_) | Action::LoseDisk(..))
+    {
+        events.push(note(
+            Mark::Commit,
+            &format!("moves its high watermark from {} to {}", was.high_watermark, is.high_watermark),
+        ));
     }
     if is.kafka.failed_to_start && !was.kafka.failed_to_start {
         events.push(note(Mark::Crash, "fails to start"));
@@ -145,7 +153,7 @@ impl Display for ReplicaKey {
 
 impl Display for OffsetAndEpoch {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
-        write!(out, "{}@{}", self.offset, self.epoch)
+        write!(out, "{} last-epoch={}", self.offset, self.epoch)
     }
 }
 
@@ -168,9 +176,9 @@ impl Display for Message {
                 write!(out, "{} epoch={epoch} end={log_end}", vote(pre_vote))
             }
             Body::VoteGranted { pre_vote } => write!(out, "{}Granted epoch={epoch}", vote(pre_vote)),
-            Body::FetchRequest { position } => write!(out, "Fetch epoch={epoch} at={position}"),
+            Body::FetchRequest { position } => write!(out, "Fetch epoch={epoch} offset={position}"),
             Body::FetchResponse { position, fetched, high_watermark } => {
-                write!(out, "FetchResponse epoch={epoch} at={position} hw={high_watermark} ")?;
+                write!(out, "FetchResponse epoch={epoch} offset={position} hw={high_watermark} ")?;
                 match fetched {
                     Fetched::Records(None) => write!(out, "[]"),
                     Fetched::Records(Some(record)) => write!(out, "[{}@{}]", record.value, record.epoch),

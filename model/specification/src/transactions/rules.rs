@@ -2,6 +2,7 @@
 
 use super::Transactions;
 use super::bounds::{Bounds, Delayed, GivenBounds};
+use crate::explain::{self, Switchable};
 use crate::options::{Invariant, Switch, Tables};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,5 +100,16 @@ impl Transactions {
     /// The rest of version 2 relies on the bump, so without it the protocol is that of version 1.
     pub(super) fn is_version_2(&self) -> bool {
         self.bounds.transaction_version == 2 && !self.without(Rule::EndBump)
+    }
+}
+
+impl Switchable for Transactions {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        let off = Self::RULES.iter().filter(|row| self.rule_off == Some(row.rule));
+        off.map(|row| explain::quoted(row.name, row.clause)).collect()
+    }
+
+    fn restored(&self, _: Option<usize>) -> Self {
+        Self { bounds: self.bounds, rule_off: None, only: Vec::new() }
     }
 }

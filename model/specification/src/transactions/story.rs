@@ -192,7 +192,7 @@ fn view(model: &Transactions, state: &State, actor: Actor) -> LaneView {
 fn record_view(batch: &Batch) -> RecordView {
     let value = match batch {
         Batch::Data(record) => name(record.transaction),
-        Batch::Control(marker) => verb(marker.decision)[..1].to_uppercase(),
+        Batch::Control(marker) => verb(marker.decision).to_uppercase(),
     };
     RecordView { epoch: batch.epoch().into(), value }
 }

@@ -4,6 +4,7 @@ use clap::value_parser;
 
 use super::{Action, Down, Session, State, ZooKeeper};
 use crate::check::{Outcome, Search};
+use crate::explain::{self, Switchable};
 
 /// A rule that can be switched off. Its alias is the flaw that results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -164,4 +165,14 @@ fn flags(bounds: Bounds) -> String {
         "--brokers {brokers} --partitions {partitions} --epochs {epochs} --leader-epochs {leader_epochs} \
          --shrinks {shrinks} --messages {messages} --faults {faults}{liveness}"
     )
+}
+
+impl Switchable for ZooKeeper {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        self.without.iter().map(|rule| explain::of_flag("zk-controller", rule)).collect()
+    }
+
+    fn restored(&self, _: Option<usize>) -> Self {
+        Self { without: None, ..*self }
+    }
 }

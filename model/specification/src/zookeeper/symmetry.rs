@@ -30,7 +30,7 @@ impl Specification for Recipe {
     const NAME: &'static str = "zookeeper-recipe";
 
     fn redraw(&self, start: &Self::State, steps: &[(Self::Action, Self::State)], story: &mut Story) {
-        story::redraw(story::recipe_lanes, start, steps, story);
+        story::redraw(story::recipe_lanes, story::recipe_deed, start, steps, story);
     }
 
     fn representative(&self, state: &recipe::State) -> recipe::State {
@@ -47,7 +47,7 @@ impl Specification for ZooKeeper {
     const NAME: &'static str = "zookeeper";
 
     fn redraw(&self, start: &Self::State, steps: &[(Self::Action, Self::State)], story: &mut Story) {
-        story::redraw(story::controller_lanes, start, steps, story);
+        story::redraw(story::controller_lanes, story::controller_deed, start, steps, story);
     }
 
     /// Brokers with equal keys keep their order, so a few equivalent states stay apart.

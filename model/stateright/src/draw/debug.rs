@@ -2,8 +2,10 @@
 //!
 //! Text that is not in the derived format is left whole.
 
+use serde_json::{Value, json};
+
 /// The maximum nesting depth that [`stable`] descends to.
-const DEPTH_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 
 /// `Name { a: 1 }`, `Name(1)`, `[1]`, `{1}` or `{1: 2}`.
 pub(super) struct Compound<'a> {
@@ -77,6 +79,38 @@ fn sorted(text: &str, depth: usize) -> String {
         '{' => format!("{name} {{ {inside} }}"),
         '[' => format!("{name}[{inside}]"),
         _ => format!("{name}({inside})"),
+    }
+}
+
+/// The ITF value of `text`. `Debug` prints a struct like a variant, so only the outermost one loses its name.
+pub(super) fn itf(text: &str, depth: usize) -> Value {
+    let Some(Compound { name, bracket, items }) = Compound::parse(text).filter(|_| depth > 0) else {
+        return match text.parse::<bool>() {
+            Ok(truth) => truth.into(),
+            Err(_) if text.parse::<i128>().is_ok() => json!({"#bigint": text}),
+            Err(_) if !text.is_empty() && self::name(text) == text => {
+                json!({"tag": text, "value": {"#tup": []}})
+            }
+            Err(_) => text.trim_matches('"').into(),
+        };
+    };
+    let inner = |text: &str| itf(text, depth - 1);
+    let all = || items.iter().map(|item| inner(item)).collect::<Value>();
+    let entries = items.iter().map(|item| entry(item)).collect::<Option<Vec<_>>>();
+    let value = match (bracket, entries.filter(|entries| !entries.is_empty())) {
+        ('{', Some(entries)) if name.is_empty() => {
+            json!({"#map": entries.into_iter().map(|(key, value)| [inner(key), inner(value)]).collect::<Vec<_>>()})
+        }
+        ('{', Some(entries)) => entries.into_iter().map(|(key, value)| (key, inner(value))).collect(),
+        ('{', None) => json!({"#set": all()}),
+        ('[', _) => all(),
+        _ if items.len() == 1 && !name.is_empty() => inner(items[0]),
+        _ => json!({"#tup": all()}),
+    };
+    if name.is_empty() || depth == DEPTH_MAX && bracket == '{' {
+        value
+    } else {
+        json!({"tag": name, "value": value})
     }
 }
 

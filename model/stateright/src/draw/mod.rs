@@ -57,6 +57,11 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
     story
 }
 
+/// A value in the Informal Trace Format, read from its `Debug` output. A struct becomes a record.
+pub fn itf_value(value: &impl std::fmt::Debug) -> serde_json::Value {
+    debug::itf(&stable(value), debug::DEPTH_MAX)
+}
+
 /// Drops a struct's name. `Debug` prints it like a variant's name, but it never changes.
 fn omit_constant_name(story: &mut Story, lane: usize) {
     let first = story.start.lanes[lane].fields.first().filter(|(name, _)| name == VARIANT).cloned();

@@ -61,7 +61,7 @@ fn records(owner: &str, log: &LogView, before: Option<&LogView>) -> Markup {
     let (kept, cut) = words::kept_and_cut(log, before);
     let end = log.records.len() as u64;
     let item = |class: &str, title: String, record: &RecordView| {
-        html! { li class=(class) title=(title) { (clean(&record.value)) sub { (record.epoch) } } }
+        html! { li class=(class) title=(title) { (clean(&words::record(record))) } }
     };
     let held = (0..).zip(&log.records).map(|(offset, record)| {
         let committed = log.high_watermark.is_some_and(|mark| offset < mark);

@@ -85,7 +85,7 @@ impl Layout {
         const SIGN: i32 = 22;
         const END: i32 = 8;
         let font = if mark == Mark::Elected { STRONG } else { NOTE };
-        let lines = font.wrap(&words::clean(text), column.room() - SIGN - END, 4);
+        let lines = font.wrap(&words::clean(text), column.room() - SIGN - END, 7);
         let widest = lines.iter().map(|line| font.width(line)).max().unwrap_or(0);
         let height = font.line() * i32::try_from(lines.len().max(1)).unwrap_or(1) + 4;
         let width = (SIGN + widest + END).min(column.room());
@@ -122,7 +122,7 @@ impl Layout {
             name => format!("{name} {} → {}", change.before, change.after),
         };
         let items: Vec<String> = changes.iter().map(tell).collect();
-        self.on_ground(column, y, true, |layout| layout.items(column, y + 2, &items, 3) + 2)
+        self.on_ground(column, y, true, |layout| layout.items(column, y + 2, &items, 8) + 2)
     }
 
     /// Puts an opaque background behind whatever `draw` adds, from `y` to the y that it returns.
@@ -156,7 +156,7 @@ impl Layout {
             .filter(|(name, _)| name != "epoch" && name != "term")
             .map(|(name, value)| format!("{name}={}", if value.is_empty() { "-" } else { value }))
             .collect();
-        self.items(column, y, &rest, 4) + 3
+        self.items(column, y, &rest, 10) + 3
     }
 
     /// Adds a log as a row of boxes. Given `before`, it highlights new records and still shows truncated
@@ -164,10 +164,8 @@ impl Layout {
     pub(super) fn log(&mut self, column: Column, y: i32, log: &LogView, before: Option<&LogView>) -> i32 {
         let (kept, cut) = words::kept_and_cut(log, before);
         let all: Vec<_> = log.records.iter().chain(cut).collect();
-        let texts: Vec<String> = all
-            .iter()
-            .map(|record| words::clean(&format!("{}@{}", record.value, record.epoch)).into_owned())
-            .collect();
+        let texts: Vec<String> =
+            all.iter().map(|record| words::clean(&words::record(record)).into_owned()).collect();
         let room = column.room();
         let width_of = |text: &String| (MONO.width(text) + 10).clamp(30.min(room), room);
         let widths: Vec<i32> = texts.iter().map(width_of).collect();
@@ -236,7 +234,7 @@ impl Layout {
     /// The width that a log needs to fit in one row.
     pub(super) fn log_width(log: &LogView) -> i32 {
         let widths = log.records.iter().map(|record| {
-            let text = format!("{}@{}", record.value, record.epoch);
+            let text = words::record(record);
             (MONO.width(&text) + 10).max(30) + RECORD_GAP
         });
         widths.fold(0, i32::saturating_add).saturating_add(2 * MARGIN)

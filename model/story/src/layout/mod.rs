@@ -21,6 +21,7 @@ mod cells;
 mod rows;
 mod sendings;
 
+use super::explain::Explanation;
 pub use super::measure::Font;
 use super::messages::MessageOutcome;
 use super::{LaneKind, Mark, Story};
@@ -119,13 +120,13 @@ pub enum BandKind {
     Start,
     /// A step.
     Step,
-    /// The step that ends in a violation.
+    /// The step that ends in a violation, or the first forbidden one.
     BadStep,
     /// The snapshot of a well-known state.
     Landmark,
     /// The start or end of a lasso's loop.
     Loop,
-    /// The final snapshot of a violation.
+    /// The final snapshot of a violation, or the remark on a forbidden step.
     Violation,
     /// The final snapshot of a witness.
     Witness,
@@ -283,7 +284,12 @@ pub const HUES: u64 = 8;
 
 /// Lays out a story, in time linear in its size.
 pub fn layout(story: &Story, frame: &Frame) -> Layout {
-    rows::Builder::new(story, frame).build()
+    explained(story, &Explanation::default(), frame)
+}
+
+/// Lays out a story with its explanation.
+pub(crate) fn explained(story: &Story, explanation: &Explanation, frame: &Frame) -> Layout {
+    rows::Builder::new(story, explanation, frame).build()
 }
 
 /// The hue of an epoch.

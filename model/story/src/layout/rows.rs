@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
+use super::super::explain::Explanation;
 use super::super::messages::{MessageIndex, MessageOutcome, Moment};
 use super::super::words::{self, Ending, Repeat};
-use super::super::{Event, LaneView, Mark, Scene, Step, Story};
-use super::cells::{Column, NOTE, SMALL, STRONG};
+use super::super::{Event, LaneView, Mark, Scene, Step, Story, legend};
+use super::cells::{Column, MONO, NOTE, SMALL, STRONG};
 use super::sendings::Sendings;
 use super::{Align, Area, Band, BandKind, Font, Frame, LabelBox, LabelKind, Lasso, Layout, Point, Tone};
 
@@ -18,6 +19,8 @@ const COMMAND: Font = Font { size: 12, mono: true, bold: false };
 /// Width of the area left of the lanes, which shows each step's number and kind.
 const GUTTER: i32 = 92;
 const EDGE: i32 = 12;
+/// Where the meanings in the legend start.
+const LEGEND_INDENT: i32 = 104;
 /// Width of the area right of the lanes, for a lasso's bracket.
 const BRACKET: i32 = 24;
 const LANE_WIDTH_MIN: i32 = 150;
@@ -32,6 +35,7 @@ const FAR: usize = 3;
 pub(super) struct Builder<'a> {
     pub(super) story: &'a Story,
     pub(super) message_index: MessageIndex<'a>,
+    explanation: &'a Explanation,
     frame: Frame,
     pub(super) out: Layout,
     pub(super) columns: Vec<Column>,
@@ -47,7 +51,7 @@ pub(super) struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    pub(super) fn new(story: &'a Story, frame: &Frame) -> Self {
+    pub(super) fn new(story: &'a Story, explanation: &'a Explanation, frame: &Frame) -> Self {
         let message_index = MessageIndex::of(story);
         let count = i32::try_from(story.lanes.len().max(1)).unwrap_or(1).min(1000);
         let scenes = std::iter::once(&story.start).chain(story.steps.iter().map(|step| &step.scene));
@@ -72,6 +76,7 @@ impl<'a> Builder<'a> {
         Self {
             story,
             message_index,
+            explanation,
             frame: *frame,
             out,
             columns,
@@ -143,11 +148,16 @@ impl<'a> Builder<'a> {
         let story = self.story;
         let tone = match words::ending(story) {
             Ending::Violation => Tone::Bad,
+            Ending::Witness if words::is_path(story) => Tone::Plain,
             Ending::Witness => Tone::Good,
         };
         self.wide(&words::subject(story), TITLE, Tone::Plain, 2);
         self.wide(&words::outcome(story), STRONG, tone, 2);
-        self.y += 8;
+        for sentence in &self.explanation.summary {
+            self.y += 3;
+            self.wide(sentence, NOTE, Tone::Plain, 8);
+        }
+        self.y += 10;
     }
 
     /// Adds lines of text that span the full width.
@@ -220,7 +230,11 @@ impl<'a> Builder<'a> {
         }
         self.turns.push(turns);
         self.y = (self.y + 5).max(gutter + 4).max(top + ROW_HEIGHT_MIN);
-        self.band(if bad { BandKind::BadStep } else { BandKind::Step }, number, top);
+        let remark = self.explanation.remark(number);
+        self.band(if bad || remark.is_some() { BandKind::BadStep } else { BandKind::Step }, number, top);
+        if let Some(remark) = remark {
+            self.banner(BandKind::Violation, number, &remark);
+        }
     }
 
     /// Splits a step's events into phases, so that a message sent in one phase arrives in a later one.
@@ -384,7 +398,7 @@ impl<'a> Builder<'a> {
                     group.text.to_string()
                 };
                 let room = self.pitch - 24;
-                for line in MESSAGE.wrap(&words::clean(&text), room, 2) {
+                for line in MESSAGE.wrap(&words::clean(&text), room, 4) {
                     let x = if right { from + 12 } else { from - 12 - room };
                     let align = if right { Align::Left } else { Align::Right };
                     y = self.out.text((x, y, room), line, MESSAGE, align, Tone::Message);
@@ -421,7 +435,7 @@ impl<'a> Builder<'a> {
     fn banner_text(&mut self, kind: BandKind, state: usize, text: &str) {
         let top = self.y;
         self.y += 5;
-        self.wide(text, STRONG, Tone::Landmark, 2);
+        self.wide(text, STRONG, if kind == BandKind::Violation { Tone::Bad } else { Tone::Landmark }, 8);
         self.y += 5;
         self.plate(kind, state, top);
     }
@@ -438,13 +452,16 @@ impl<'a> Builder<'a> {
         let top = self.y;
         let (kind, tone, text) = match words::ending(story) {
             Ending::Violation => (BandKind::Violation, Tone::Bad, words::outcome(story)),
+            Ending::Witness if words::is_path(story) => (BandKind::Start, Tone::Plain, words::outcome(story)),
             Ending::Witness => (BandKind::Witness, Tone::Good, words::outcome(story)),
         };
         self.y += 6;
         self.wide(&text, NUMBER, tone, 2);
         let clause = if story.clause.is_empty() { String::new() } else { format!(" ({})", story.clause) };
-        self.wide(&format!("Expected: {}{clause}", story.summary), NOTE, Tone::Plain, 4);
-        self.wide(&format!("Found: {}.", words::found(story)), NOTE, Tone::Plain, 2);
+        if !words::is_path(story) {
+            self.wide(&format!("Expected: {}{clause}", story.summary), NOTE, Tone::Plain, 4);
+            self.wide(&format!("Found: {}.", self.explanation.found_in(story)), NOTE, Tone::Plain, 8);
+        }
         let last = story.steps.len();
         self.y += 4;
         self.plate(kind, last, top);
@@ -480,11 +497,26 @@ impl<'a> Builder<'a> {
     /// Adds the legend and the command that reproduces the story.
     fn legend(&mut self) {
         self.y += 8;
+        for (symbol, meaning) in legend::of(self.story) {
+            let room = self.out.width - EDGE - LEGEND_INDENT;
+            self.out.text(
+                (EDGE, self.y, LEGEND_INDENT - EDGE),
+                symbol.into(),
+                MONO,
+                Align::Left,
+                Tone::Plain,
+            );
+            for line in MESSAGE.wrap(meaning, room, 4) {
+                self.y =
+                    self.out.text((LEGEND_INDENT, self.y, room), line, MESSAGE, Align::Left, Tone::Quiet);
+            }
+        }
+        self.y += 4;
         let Layout { arrows, records, watermarks, rails, .. } = &self.out;
         let outcomes = |outcome| arrows.iter().any(|arrow| arrow.fate == outcome);
         let has_records = records.iter().any(|record| record.hue.is_some());
         let parts = [
-            (has_records, "x@2: record x, written in epoch 2. Colour shows the epoch."),
+            (has_records, "Colour shows the epoch."),
             (
                 watermarks.iter().any(|mark| mark.bar.is_some()),
                 "Underlined: known to this lane to be committed.",
@@ -493,8 +525,9 @@ impl<'a> Builder<'a> {
             (records.iter().any(|record| !record.flushed), "Dashed record: not on disk."),
             (records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
             (rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
-            (rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
+            (rails.iter().any(|rail| !rail.up), "Dashed lane: down or paused."),
             (outcomes(Some(MessageOutcome::Again)), "Dashed arrow: delivered again."),
+            (outcomes(Some(MessageOutcome::Lost)), "Cross: lost."),
             (outcomes(None), "Dotted stub: not delivered."),
         ];
         let text: Vec<&str> = parts.iter().filter(|part| part.0).map(|part| part.1).collect();

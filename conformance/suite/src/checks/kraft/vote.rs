@@ -33,7 +33,7 @@ impl Display for LogEnd<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.state {
             Some(state) => f.write_str(&state.log_text()),
-            None => write!(f, "a log that ends at {}@{}", self.position.1, self.position.0),
+            None => write!(f, "a log that ends at {} in epoch {}", self.position.1, self.position.0),
         }
     }
 }

@@ -179,7 +179,7 @@ fn lane(member: Member, view: &View) -> LaneView {
         let Some(PartitionReport { partition, replica }) = said.get(&member) else { continue };
         if let Some(partition) = partition {
             let leader = names_or(partition.leader, "nobody");
-            field(topic.clone(), format!("{leader}@{}", partition.leader_epoch));
+            field(topic.clone(), format!("{leader} in epoch {}", partition.leader_epoch));
             field(format!("{topic} ISR"), join(&partition.isr, ","));
             if !partition.elr.is_empty() {
                 field(format!("{topic} ELR"), join(&partition.elr, ","));

@@ -170,14 +170,17 @@ fn lane(view: Option<&NodeView>) -> LaneView {
     if view.log_start > 0 {
         fields.push(("log starts at".to_owned(), view.log_start.to_string()));
     }
-    let record = |entry: &Entry| RecordView {
-        epoch: entry.epoch,
-        value: entry.value.clone().unwrap_or_else(|| "LC".to_owned()),
+    // Targets do not say what a control record is, but a leader's first one opens its epoch.
+    let record = |(at, entry): (usize, &Entry)| {
+        let opens =
+            at.checked_sub(1).map_or(view.log_start == 0, |before| view.log[before].epoch < entry.epoch);
+        let control = if opens && entry.epoch > 0 { "LC" } else { "ctl" };
+        RecordView { epoch: entry.epoch, value: entry.value.as_deref().unwrap_or(control).to_owned() }
     };
     // A diagram's log starts at 0, so the records replaced by a snapshot are drawn as one placeholder.
     let gap = (view.log_start > 0).then(|| RecordView { epoch: 0, value: "…".to_owned() });
     let shift = view.log_start - u64::from(gap.is_some());
-    let records = gap.into_iter().chain(view.log.iter().map(record)).collect();
+    let records = gap.into_iter().chain(view.log.iter().enumerate().map(record)).collect();
     let log = LogView { records, high_watermark: Some(view.committed.saturating_sub(shift)), flushed: None };
     LaneView { fields, log: Some(log), ..lane_view(true, view.role.word()) }
 }

@@ -4,6 +4,7 @@ use clap::value_parser;
 
 use super::{Action, Down, Recipe, State};
 use crate::check::{Outcome, Search};
+use crate::explain::{self, Switchable};
 
 /// A rule that can be switched off. Its alias is the flaw that results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -120,4 +121,14 @@ fn flags(bounds: Bounds) -> String {
     let Bounds { candidates, offers, storms, liveness } = bounds;
     let liveness = if liveness { " --liveness" } else { "" };
     format!("--candidates {candidates} --offers {offers} --storms {storms}{liveness}")
+}
+
+impl Switchable for Recipe {
+    fn rules_off(&self) -> Vec<explain::Rule> {
+        self.without.iter().map(|rule| explain::of_flag("zk-election", rule)).collect()
+    }
+
+    fn restored(&self, _: Option<usize>) -> Self {
+        Self { without: None, ..*self }
+    }
 }
