@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         // A search that ended early has not expanded all of its orbits.
         let counted = shown.represented().map(|states| states.load(Relaxed));
         let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
-        let execution = Execution::of_run(&run).transpose()?;
+        let execution = explain::of_run(&run);
         if !sinks.takes_stdout() {
             output::print_styled(&format_run(&run, execution.as_ref(), counted, Detail::of(arguments)))?;
         }

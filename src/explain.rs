@@ -1,6 +1,6 @@
 //! `highwater explain`: replays a stored run on its model, says what went wrong, and converts it.
 
-use highwater_model::family::Execution;
+use highwater_model::family::{Execution, RunReport};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::words::{self, Ending};
 use highwater_model::trace::{html, svg, text};
@@ -51,6 +51,14 @@ pub(crate) fn run(arguments: &ExplainArguments) -> Result<Exit, Failure> {
         sink.write(&script)?;
     }
     Ok(if words::ending(&execution.story) == Ending::Violation { Exit::Violated } else { Exit::Holds })
+}
+
+/// A search's counterexample or witness. If it cannot be explained, it says so, and the search's result is not lost.
+pub(crate) fn of_run(run: &RunReport) -> Option<Execution> {
+    let story = run.counterexample.as_ref()?;
+    Some(Execution::of_run(run)?.unwrap_or_else(|error| {
+        Execution::unchecked(story.clone(), &format!("This run cannot be explained: {error}."))
+    }))
 }
 
 /// `Story` is exhaustive, so the explanation is added to its JSON.

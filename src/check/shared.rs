@@ -2,7 +2,7 @@
 
 use bytesize::ByteSize;
 use highwater_model::check::{Options, Peers};
-use highwater_model::family::{Execution, Planned, Report};
+use highwater_model::family::{Planned, Report};
 
 use super::terminal::{Detail, format_run, summary};
 use super::{SAFETY, Sinks, checkpoints, qualify, run_in, spill};
@@ -10,7 +10,7 @@ use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};
 use crate::processes::ProcessGroup;
 use crate::progress::Shown;
-use crate::searching;
+use crate::{explain, searching};
 
 /// Runs only the safety search, across several processes. All of them produce the same report.
 pub(super) fn run(
@@ -50,7 +50,7 @@ pub(super) fn run(
         return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));
     }
     let report = Report { runs: vec![run?] };
-    let execution = Execution::of_run(&report.runs[0]).transpose()?;
+    let execution = explain::of_run(&report.runs[0]);
     if !sinks.takes_stdout() {
         output::print_styled(&format_run(&report.runs[0], execution.as_ref(), None, Detail::of(arguments)))?;
     }

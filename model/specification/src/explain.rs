@@ -90,13 +90,21 @@ impl<M: Switchable> Comparison<'_, M> {
     fn state(&self, index: usize) -> &M::State {
         index.checked_sub(1).map_or(&self.walk.start, |step| &self.walk.steps[step].1)
     }
+}
 
-    /// The steps of `other` from a state that `is_wanted` accepts.
-    fn steps(&self, other: &M, from: usize, is_wanted: impl Fn(&(M::Action, M::State)) -> bool) -> Vec<Step> {
-        let start = self.state(from);
-        let told = |step| tell(other, &Walk { start: start.clone(), steps: vec![step] }, "").steps;
-        other.next_steps(start).into_iter().filter(is_wanted).flat_map(told).collect()
-    }
+/// The steps of `model` from `start` that `is_wanted` accepts.
+fn steps<M: Specification>(
+    model: &M,
+    start: &M::State,
+    is_wanted: &dyn Fn(&M::Action, &M::State) -> bool,
+) -> Vec<Step> {
+    let told = |step| tell(model, &Walk { start: start.clone(), steps: vec![step] }, "").steps;
+    model
+        .next_steps(start)
+        .into_iter()
+        .filter(|(action, after)| is_wanted(action, after))
+        .flat_map(told)
+        .collect()
 }
 
 impl<M: Switchable> Replay for Comparison<'_, M> {
@@ -105,11 +113,24 @@ impl<M: Switchable> Replay for Comparison<'_, M> {
     }
 
     fn outcomes(&self, from: usize, restored: Option<usize>) -> Vec<Step> {
-        self.steps(&self.model.restored(restored), from, |(action, _)| *action == self.walk.steps[from].0)
+        let other = self.model.restored(restored);
+        // A missing rule may leave a mark that no lane shows, so the other rules reach the step by themselves if they can.
+        let own = self.walk.steps[..from].iter().try_fold(self.walk.start.clone(), |state, (action, _)| {
+            other
+                .next_steps(&state)
+                .into_iter()
+                .find(|(offered, _)| offered == action)
+                .map(|(_, after)| after)
+        });
+        steps(&other, own.as_ref().unwrap_or(self.state(from)), &|action, _| {
+            *action == self.walk.steps[from].0
+        })
     }
 
     fn withheld(&self, from: usize) -> Vec<Step> {
         let offered = self.model.next_steps(self.state(from));
-        self.steps(&self.model.restored(None), from, |step| !offered.contains(step))
+        steps(&self.model.restored(None), self.state(from), &|action, after| {
+            !offered.iter().any(|step| (&step.0, &step.1) == (action, after))
+        })
     }
 }

@@ -91,14 +91,46 @@ fn flaws_break_what_their_pages_say() {
         let page = fs::read_to_string(entry.unwrap().path()).unwrap().replace('`', "");
         let Some(command) = page.lines().find_map(|line| line.strip_prefix("cargo spec ")) else { continue };
         for row in page.lines().filter(|line| line.starts_with('|')).skip(2) {
-            let [_, _, _, property, steps, _] = Vec::from_iter(row.split('|').map(str::trim))[..] else {
+            let [_, _, clause, property, steps, _] = Vec::from_iter(row.split('|').map(str::trim))[..] else {
                 panic!("{row}")
             };
-            expect(&format!("{command} --property {property}"), 1, &format!("violated after {steps} steps"));
+            let report = expect(
+                &format!("{command} --property {property}"),
+                1,
+                &format!("violated after {steps} steps"),
+            );
+            assert!(
+                [" forbids that", " is switched off"]
+                    .iter()
+                    .any(|words| report.contains(&format!("{clause}{words}"))),
+                "{report}"
+            );
             checked += 1;
         }
     }
     assert!(checked >= 20);
+}
+
+#[test]
+fn forbidden_step_is_named_by_every_search() {
+    for (line, text) in [
+        ("kraft --flaw A03", "kraft/vote/3 forbids step 5"),
+        ("kraft --flaw A03 --walks 3000", "crashes and restarts  ✗ forbidden"),
+        ("isr --unclean-election", "isr/elect/1 forbids step"),
+        ("zookeeper --flaw B25 --stateright", "zk-controller/fence/3 forbids that"),
+        ("zookeeper-recipe --flaw D10", "zk-election/watch/2 forbids step 5"),
+    ] {
+        expect(line, 1, text);
+    }
+}
+
+#[test]
+fn counterexample_is_written_as_itf() {
+    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/one-vote.itf.json");
+    highwater_specification::run(["kraft", "--flaw", "E40", "--itf", path].map(Into::into).into()).unwrap();
+    let trace: Value = serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap();
+    assert_eq!(trace["states"][1]["nodes"][0]["value"]["epoch"]["#bigint"], "1");
+    assert!(trace["states"][1]["#meta"]["forbidden"].as_str().unwrap().starts_with("kraft/vote/5"));
 }
 
 #[test]

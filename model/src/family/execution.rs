@@ -74,16 +74,22 @@ impl Execution {
             (Some((model, request)), _) => (model, request.clone()),
             (None, Some(model)) => (model, request_of(&origin)?),
             (None, None) => {
-                let mut explanation = Explanation::default();
-                explanation.summary.push(
-                    "This run is of no model of the command, so it is shown and not checked.".to_owned(),
-                );
-                return Ok(Self { request: Request::default(), story, explanation, scenario: None });
+                return Ok(Self::unchecked(
+                    story,
+                    "This run is of no model of the command, so it is shown and not checked.",
+                ));
             }
         };
         story.model = format!("{model:.80}");
         origin["property"].as_str().unwrap_or_default().clone_into(&mut story.claim);
         Self::of_story(&request, &story)
+    }
+
+    /// A story as it is, with `remark` as its only explanation.
+    pub fn unchecked(story: Story, remark: &str) -> Self {
+        let mut explanation = Explanation::default();
+        explanation.summary.push(remark.to_owned());
+        Self { request: Request::default(), story, explanation, scenario: None }
     }
 
     /// Whether a model has taken every step.
@@ -119,8 +125,7 @@ impl Execution {
     /// # Errors
     /// If scenarios have no steps for it.
     pub fn scenario(&self) -> Result<String, Usage> {
-        let text =
-            self.scenario.clone().unwrap_or_else(|| Err("it is of no model of the command".to_owned()));
+        let text = self.scenario.clone().unwrap_or_else(|| Err("no model has replayed it".to_owned()));
         text.map_err(|why| Usage(format!("the run cannot be written as a scenario: {why}")))
     }
 }

@@ -247,7 +247,7 @@ impl<F: Family> Replay for Comparison<'_, F> {
         let (other, before, (action, taken)) =
             (F::new(self.model.bounds(), rules), state_at(self.walk, from), self.walk.steps[from]);
         let mut steps = Vec::new();
-        for after in other.outcomes(before, action) {
+        for after in other.outcomes(before, action, &taken) {
             let (step, own) = (
                 Self::step(&other, before, &action, &after),
                 Self::step(self.model, before, &action, &taken),

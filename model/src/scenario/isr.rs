@@ -31,7 +31,7 @@ pub(crate) fn write(run: &Run<'_, Isr>) -> super::Script {
     for node in run.walk.iter().map(|step| step.after.controller.leader).chain(0..bounds.nodes) {
         replicas.extend((node != NOBODY && !replicas.contains(&node)).then_some(node));
     }
-    let head = format!(
+    let mut head = format!(
         "cluster: {}\ncontrollers: {}\ntopic: t on {} min-isr {} unclean {}",
         names(0..=bounds.nodes),
         name(bounds.nodes),
@@ -44,6 +44,7 @@ pub(crate) fn write(run: &Run<'_, Isr>) -> super::Script {
     let may_lose =
         rules.acks != Acks::All || rules.min_isr == MinIsr::One || rules.election == Election::Unclean;
     if let Some(Transition { after: last, .. }) = run.walk.last().filter(|_| may_lose) {
+        head.push_str("\nloses: t");
         let down = (0..bounds.nodes).filter(|node| !last.nodes[usize::from(*node)].is_up());
         steps.extend(down.map(|node| at("start", node)).chain(["heal; settle".to_owned()]));
         let acknowledged = (0..last.ghost.produced).filter(|value| last.ghost.acknowledged >> value & 1 == 1);

@@ -188,7 +188,7 @@ pub(crate) fn text(value: &Value) -> String {
     };
     if let (Some(tag), Some(inner), 2) = (value["tag"].as_str(), fields.get("value"), fields.len()) {
         return match text(inner).as_str() {
-            "()" | "{}" => tag.to_owned(),
+            "()" => tag.to_owned(),
             inner => format!("{tag}({inner})"),
         };
     }

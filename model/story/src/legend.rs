@@ -18,7 +18,7 @@ const RECORDS: [Entry; 6] = [
 ];
 
 /// Words in stories about logs.
-const OF_LOGS: [Entry; 19] = [
+const OF_LOGS: [Entry; 20] = [
     ("hw", "high watermark: the offsets below it are committed"),
     ("LEO", "log end offset"),
     ("lso", "last stable offset: read_committed consumers read below it"),
@@ -35,6 +35,7 @@ const OF_LOGS: [Entry; 19] = [
     ("contacts", "the followers that the leader has heard from lately"),
     ("accepted", "the last epoch that a leader proposed to this server"),
     ("claims", "the last transaction that the server reports"),
+    ("unlisted", "the transactions that the server would leave out of a DIFF"),
     ("DIFF", "the transactions that a learner lacks"),
     ("TRUNC", "tells a learner to truncate its log"),
     ("SNAP", "the leader's whole state"),
@@ -85,6 +86,13 @@ pub fn of(story: &Story) -> Vec<Entry> {
     }
     if has(&|value| value.contains("}+{")) {
         entries.push(("{1}+{2}", "a joint configuration, which needs a majority of each"));
+    }
+    if used.contains("PROPOSAL") && has(&|value| value == "0") {
+        entries.push(("0@2", "a transaction whose counter has overflowed into epoch 2"));
+    }
+    if used.contains("AlterPartition") && used.contains("version") {
+        entries
+            .push(("{n1:2,n2:?}", "a proposed ISR, with each member's broker epoch if the leader knows it"));
     }
     if used.contains("directory") {
         entries.push(("2'", "n2 with a new disk, and so a new directory id"));

@@ -124,6 +124,11 @@ pub fn epoch(view: &LaneView) -> Option<&str> {
     view.fields.iter().find(is_epoch).map(|(_, value)| value.as_str())
 }
 
+/// What a lane calls its epoch.
+pub(crate) fn epoch_word(view: &LaneView) -> &'static str {
+    if view.fields.iter().any(|(name, _)| name == "term") { "term" } else { "epoch" }
+}
+
 /// Whether a lane believes that it is the leader.
 pub fn leads(view: &LaneView) -> bool {
     view.role.starts_with("lead") || matches!(view.role.as_str(), "controller" | "active")

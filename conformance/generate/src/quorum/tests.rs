@@ -1,9 +1,11 @@
 //! The `raft` model's flaws stand in for bugs in push-based libraries.
 
 use highwater_conformance_suite::explore::{self, Plan};
-use highwater_conformance_suite::scenario::ScenarioKind;
+use highwater_conformance_suite::play::{Verdict, play};
+use highwater_conformance_suite::scenario::{ScenarioKind, parse};
 use highwater_conformance_suite::suite::{Options, Silent, Target};
-use highwater_model::family::Family;
+use highwater_model::check;
+use highwater_model::family::{Execution, Family, Request, Switch, find};
 use highwater_model::raft::{Raft, Rules};
 
 use super::raft::RaftModel;
@@ -26,4 +28,17 @@ fn generated_tests_and_search_kill_the_flaws_of_raft() {
         }
     }
     assert_eq!(survivors, [""; 0]);
+}
+
+#[test]
+fn counterexample_of_raft_fails_as_a_scenario_with_its_flaw_alone() {
+    for flaw in Raft::flaws().iter().filter(|flaw| ["E14", "E19", "E51", "E52"].contains(&flaw.id)) {
+        let request = Request { switch: Switch::Flaw(flaw.id.to_owned()), ..Request::default() };
+        let run = find("raft").unwrap().plan(&request).unwrap()[0].run(&check::Options::default());
+        let scenario = parse(&Execution::of_run(&run).unwrap().unwrap().scenario().unwrap()).unwrap();
+        let mut rules = Rules::default();
+        assert_eq!(play(&scenario, &mut RaftModel(rules), 1).verdict, Verdict::Pass, "{}", flaw.id);
+        (flaw.change)(&mut rules);
+        assert!(matches!(play(&scenario, &mut RaftModel(rules), 1).verdict, Verdict::Fail(_)), "{}", flaw.id);
+    }
 }

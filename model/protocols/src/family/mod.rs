@@ -55,10 +55,10 @@ pub trait Family: Spec<State: Pod> + Storyboard {
         &[]
     }
 
-    /// The states that the rules allow after `action`, for comparing them with other rules. A model overrides this if its
-    /// reductions depend on its rules: a step that is only left out of the search is not forbidden. The search's own
-    /// outcome comes first.
-    fn outcomes(&self, state: &Self::State, action: Self::Action) -> Vec<Self::State> {
+    /// The states that the rules allow after `action`, for comparing with `taken`, its outcome under other rules. A model
+    /// overrides this if its reductions depend on its rules: a step that is only left out of the search is not forbidden.
+    /// The search's own outcome comes first.
+    fn outcomes(&self, state: &Self::State, action: Self::Action, _taken: &Self::State) -> Vec<Self::State> {
         outcomes(self, state, action, false)
     }
 

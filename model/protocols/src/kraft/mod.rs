@@ -216,7 +216,7 @@ impl Family for Kraft {
     }
 
     #[inline]
-    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+    fn outcomes(&self, state: &State, action: Action, _taken: &State) -> Vec<State> {
         // A copy that will be ignored is not kept.
         let action = match action {
             Action::Duplicate { message } if self.step(state, action).is_none() => {

@@ -255,7 +255,7 @@ impl Narrator<'_, Kraft, State> {
                 if stopped != NOBODY {
                     self.note(stopped - 1, Mark::Crash, "stops for good");
                 }
-                self.note(stopped.max(1) - 1, Mark::Plain, FAULTS_STOP);
+                self.note(u8::from(stopped == 1), Mark::Plain, FAULTS_STOP);
             }
         }
     }

@@ -207,7 +207,7 @@ impl Family for Raft {
     }
 
     #[inline]
-    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+    fn outcomes(&self, state: &State, action: Action, taken: &State) -> Vec<State> {
         // Only a timer has a guard that is not a bound or a reduction.
         let always_allowed = !matches!(action, Action::Timeout(_)) || !state.is_stable();
         let models = [self.forgets, false].map(|forgets| Self { forgets, ..*self });
@@ -217,7 +217,9 @@ impl Family for Raft {
         if let Action::SendAppend(leader, peer) = action {
             let (mut sent, request) = (*state, self.append_request(state, leader.into(), peer.into()));
             sent.send(request, self.bounds.messages);
-            outcomes.extend((!self.bounds.atomic && request.parts().entry.is_some()).then_some(sent));
+            outcomes.extend(
+                (!self.bounds.atomic && request.parts().entry.is_some() && sent == *taken).then_some(sent),
+            );
         }
         outcomes
     }

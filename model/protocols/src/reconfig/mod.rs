@@ -203,7 +203,7 @@ impl<P: Protocol> Family for Reconfig<P> {
     }
 
     #[inline]
-    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+    fn outcomes(&self, state: &State, action: Action, _taken: &State) -> Vec<State> {
         crate::family::outcomes(
             self,
             state,

@@ -226,16 +226,18 @@ impl Family for Zab {
     }
 
     #[inline]
-    fn outcomes(&self, state: &State, action: Action) -> Vec<State> {
+    fn outcomes(&self, state: &State, action: Action, _taken: &State) -> Vec<State> {
         let mut outcomes = crate::family::outcomes(self, state, action, false);
         // A synchronisation's first packet may always arrive alone. The search tries that only under these rules.
         if matches!(action, Action::AckEpoch { .. }) {
-            let rules = Rules {
-                failed_sync: rules::FailedSync::MemoryCounts,
-                last_zxid: rules::LastZxid::OfDiff,
-                ..self.rules
-            };
+            let rules =
+                Rules { failed_sync: FailedSync::MemoryCounts, last_zxid: LastZxid::OfDiff, ..self.rules };
             outcomes.extend(crate::family::outcomes(&Self::new(self.bounds, rules), state, action, false));
+        }
+        if let (Action::Sync { learner }, Some(after)) = (action, outcomes.first_mut())
+            && self.rules.last_zxid != LastZxid::OfDiff
+        {
+            after.servers[usize::from(learner)].claimed = 0;
         }
         outcomes
     }

@@ -82,7 +82,7 @@ impl Zab {
         }
         if server.unlisted != 0 {
             let unlisted = (0..server.log.len()).filter(|index| server.unlisted >> index & 1 == 1);
-            fields.push(("left out of DIFFs".to_owned(), names(unlisted.map(|index| server.log.get(index)))));
+            fields.push(("unlisted".to_owned(), names(unlisted.map(|index| server.log.get(index)))));
         }
         if server.claimed != 0 {
             fields.push(("claims".to_owned(), zxid_name(server.claimed)));
@@ -243,7 +243,7 @@ impl Narrator<'_, Zab, State> {
                 if stopped != 0 {
                     self.note(stopped - 1, Mark::Crash, "stops for good");
                 }
-                self.note(stopped.max(1) - 1, Mark::Plain, FAULTS_STOP);
+                self.note(u8::from(stopped == 1), Mark::Plain, FAULTS_STOP);
             }
         }
     }

@@ -104,7 +104,7 @@ fn events(before: &State, action: &Action, after: &State) -> Vec<Event> {
         events.push(Event::Note {
             lane: lane(None),
             mark: Mark::Expire,
-            text: "has held an unclean election".into(),
+            text: "so holds an unclean election".into(),
         });
     }
     let acknowledged = after.history.acknowledged.difference(&before.history.acknowledged);

@@ -16,6 +16,8 @@ pub(super) struct Difference {
     missing: Option<Step>,
     /// Each differing value, as in `n1 with epoch 0 instead of 1`.
     values: Vec<String>,
+    /// Whether the step cannot be taken at all.
+    is_impossible: bool,
 }
 
 impl Difference {
@@ -41,7 +43,7 @@ impl Difference {
             hidden_values("", &step.scene.state, &correct.scene.state, &mut values);
         }
         let missing = (!missing.is_empty()).then(|| Step { events: missing, ..correct.clone() });
-        Self { extra, missing, values }
+        Self { extra, missing, values, is_impossible: false }
     }
 
     /// For a step that cannot be taken. It is compared with the one of `others` that has the same cause, if any has.
@@ -51,7 +53,7 @@ impl Difference {
             |other: &&Step| other.action == step.action && other.events.first() == step.events.first();
         let missing =
             others.iter().find(is_alike).and_then(|other| Self::between(story, from, other, false).missing);
-        Self { extra: step.events.clone(), missing, values: Vec::new() }
+        Self { extra: step.events.clone(), missing, values: Vec::new(), is_impossible: true }
     }
 
     pub(super) fn size(&self) -> usize {
@@ -68,7 +70,12 @@ impl Difference {
         };
         let instead = self.missing.filter(says_more).map(|correct| phrases::step(story, from, &correct));
         if !self.extra.is_empty() {
-            return (phrases::step(story, from, &Step { events: self.extra, ..step.clone() }), instead);
+            let has = |kind: fn(&Event) -> bool| self.extra.iter().any(kind);
+            let only_arrives = self.is_impossible
+                && has(|event| matches!(event, Event::Receive { .. }))
+                && !has(|event| matches!(event, Event::Note { .. }));
+            let happens = phrases::step(story, from, &Step { events: self.extra, ..step.clone() });
+            return (if only_arrives { happens + ", and it is accepted" } else { happens }, instead);
         }
         self.values.truncate(VALUES_MAX);
         let effect = if self.values.is_empty() {

@@ -5,7 +5,8 @@
 
 use std::borrow::Cow;
 
-use super::phrases::{self, epoch, epoch_word, high_watermark, list};
+use super::phrases::{self, epoch, high_watermark, list};
+use crate::words::epoch_word;
 use crate::{LaneView, RecordView, Story, words};
 
 /// The violation in state `at`, as a sentence without its capital and full stop.
@@ -60,12 +61,18 @@ fn fields_of(property: &str) -> &'static [&'static str] {
         }
         "elected-most-recent" => &["vote", "epoch", "log"],
         "epoch-proposed-once" => &["proposed", "accepted"],
-        "no-herd" => &["watch"],
+        "no-herd" => &["role"],
+        "exactly-once" => &["committed"],
         "partition-leader-unique" | "partition-led-eventually" | "leader-epoch-monotone" => {
             &["p0", "p1", "partitions"]
         }
         "single-owner" | "no-forgotten-partition" => &["owned"],
-        "primary-order" | "latest-value" | "atomicity" | "no-hanging-transaction" => &["log", "lso"],
+        "primary-order"
+        | "latest-value"
+        | "atomicity"
+        | "no-lost-write"
+        | "no-aborted-read"
+        | "no-hanging-transaction" => &["log", "lso"],
         _ => &[],
     }
 }
@@ -305,7 +312,7 @@ impl<'a> State<'a> {
             let values = fields_of(&self.story.claim).iter().filter_map(|name| {
                 let value = match (field(view, name), *name) {
                     (None, "log") => words::log_of(view)?,
-                    (None, "role") => words::role(view),
+                    (None, "role") if !view.role.is_empty() => words::role(view),
                     (value, _) => value.filter(|value| *value != "-")?.to_owned(),
                 };
                 Some(format!("{name} {value}"))

@@ -1,5 +1,6 @@
 //! Turns steps and lanes into parts of sentences.
 
+use crate::words::epoch_word;
 use crate::{Event, LaneKind, LaneView, Mark, Step, Story, words};
 
 /// `a`, `a and b`, or `a, b and c`.
@@ -91,10 +92,6 @@ pub(super) fn nodes(story: &Story, state: usize) -> String {
 
 pub(super) fn epoch(view: &LaneView) -> Option<u64> {
     words::epoch(view)?.parse().ok()
-}
-
-pub(super) fn epoch_word(view: &LaneView) -> &'static str {
-    if view.fields.iter().any(|(name, _)| name == "term") { "term" } else { "epoch" }
 }
 
 pub(super) fn high_watermark(view: &LaneView) -> usize {

@@ -142,12 +142,12 @@ impl Layout {
 
     /// Adds a lane's values: its role and epoch, then the rest.
     fn values(&mut self, column: Column, y: i32, view: &LaneView) -> i32 {
-        let role = words::role(view);
+        let (role, word) = (words::role(view), words::epoch_word(view));
         let head = match (role.as_str(), words::epoch(view)) {
             ("", None) => String::new(),
             (role, None) => role.to_string(),
-            ("", Some(epoch)) => format!("epoch {epoch}"),
-            (role, Some(epoch)) => format!("{role}, epoch {epoch}"),
+            ("", Some(epoch)) => format!("{word} {epoch}"),
+            (role, Some(epoch)) => format!("{role}, {word} {epoch}"),
         };
         let y = self.lines(column, y, &head, STRONG, if view.up { Tone::Ink } else { Tone::Bad }, 2);
         let rest: Vec<String> = view

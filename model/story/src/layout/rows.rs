@@ -482,8 +482,13 @@ impl<'a> Builder<'a> {
     fn gutter(&mut self, y: i32, number: &str, action: &str) -> i32 {
         const ROOM: i32 = GUTTER - EDGE - 4;
         let mut y = self.out.text((EDGE, y, ROOM), number.into(), NUMBER, Align::Left, Tone::Plain);
-        // Action kinds are hyphenated, and may wrap after a hyphen.
-        for line in SMALL.wrap(&words::clean(action).replace('-', "- "), ROOM, 3) {
+        // An action's kind may wrap after a hyphen, or between words in camel case.
+        let mut spaced = String::new();
+        for letter in words::clean(action).replace('-', "- ").chars() {
+            spaced.extend((letter.is_uppercase() && spaced.ends_with(char::is_lowercase)).then_some(' '));
+            spaced.push(letter);
+        }
+        for line in SMALL.wrap(&spaced, ROOM, 3) {
             y = self.out.text((EDGE, y, ROOM), line.replace("- ", "-"), SMALL, Align::Left, Tone::Quiet);
         }
         y

@@ -99,6 +99,18 @@ fn violation_is_drawn_at_the_end_with_the_property_name() {
     assert!(!witness.bands.iter().any(|band| band.kind == BandKind::BadStep));
 }
 
+#[test]
+fn path_has_no_verdict() {
+    let story = Story { kind: "path".to_owned(), ..samples::figure_8() };
+    let drawn = layout(&story, &Frame::default());
+    assert!(!drawn.bands.iter().any(|band| matches!(band.kind, BandKind::BadStep | BandKind::Violation)));
+    for rendering in
+        [crate::html::render(&story), crate::text::render(&story, &crate::text::TextStyle::default())]
+    {
+        assert!(!rendering.contains("violate"), "{rendering}");
+    }
+}
+
 /// story/svg/6: a lasso's loop is bracketed.
 #[test]
 fn loop_of_a_lasso_is_bracketed() {
