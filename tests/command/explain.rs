@@ -51,7 +51,7 @@ fn each_model_explains_its_trace_and_writes_it_as_a_scenario() {
         ("zk-election", "D10", 5, "n2 is waiting", "expect one leads"),
         ("zk-controller", "B25", 7, "a deposed controller's change", "refused BADVERSION"),
         ("isr", "B15", 9, "dropping x@1", "deliver fetch n1 -> n2"),
-        ("kraft", "A03", 5, "n2 leads epoch 1, which n1 already led in step 4", "kill n1"),
+        ("kraft", "A03", 5, "n2 leads epoch 1, which n1 already led in step 4", "crash n1"),
         ("raft", "E19", 7, "n3 leads term 1, which n1 already led", "bring vote"),
         ("kraft-voters", "F07", 2, "is on disk only at n1", "add-voter n2 at n1"),
         ("raft-members", "F03", 3, "n3 leads term 2 without {1}@1", "reconfigure n1 at n1"),

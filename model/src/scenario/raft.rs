@@ -3,7 +3,7 @@
 use super::{Run, Script, at, between, names, script};
 use crate::family::Family;
 use crate::raft::{Action, Raft};
-use crate::trace::Event;
+use crate::trace::{Event, Mark};
 
 /// The kind of a message in scenarios, by its label.
 fn kind(label: &str) -> &'static str {
@@ -31,7 +31,10 @@ pub(crate) fn write(run: &Run<'_, Raft>) -> Script {
                 steps.push(at("restart", node));
                 // The model may let a server campaign in the step in which it restarts.
                 steps.extend(
-                    (told.scene.lanes[usize::from(node)].role == "candidate").then(|| at("expire", node)),
+                    told.events
+                        .iter()
+                        .any(|event| matches!(event, Event::Note { mark: Mark::Timeout, .. }))
+                        .then(|| at("expire", node)),
                 );
             }
             Action::PowerLoss(node) => steps.extend([at("crash", node), at("start", node)]),

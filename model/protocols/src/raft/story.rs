@@ -110,7 +110,7 @@ impl Narrator<'_, Raft, State> {
             Action::Restart(server) => {
                 self.note(server, Mark::Crash, "crashes");
                 self.note(server, Mark::Restart, "restarts as a follower");
-                if after.role(server.into()) == Role::Candidate {
+                if after.term(server.into()) > before.term(server.into()) {
                     let text = format!("campaigns for term {}", after.term(server.into()));
                     self.note(server, Mark::Timeout, text);
                 }
