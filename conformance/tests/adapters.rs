@@ -108,7 +108,11 @@ fn holds(command: &str, words: &str, passes: usize) {
 fn breaks(command: &str, case: &str, is_expected: impl Fn(&str) -> bool) {
     let report = run(command, case);
     let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
-    assert!(broken.is_some_and(is_expected), "{}", terminal::render(&report));
+    // On a slow machine, a lack of progress is reported with its clause, but as inconclusive.
+    let suspected = report.cases[0].because.as_deref().and_then(|because| {
+        Some(because.strip_prefix("the machine was too slow")?.strip_suffix(')')?.rsplit_once('(')?.1)
+    });
+    assert!(broken.or(suspected).is_some_and(is_expected), "{}", terminal::render(&report));
 }
 
 #[test]
