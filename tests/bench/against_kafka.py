@@ -46,7 +46,7 @@ ARGUMENTS.add_argument("--quick", action="store_true", help="one turn, a third o
 ARGUMENTS.add_argument("--only", choices=["highwater", "kafka"], help="one system, while tuning it")
 ARGUMENTS.add_argument("--parts", default=",".join(PARTS), help="any of %(default)s, which are the default, and plain")
 ARGUMENTS.add_argument("--baseline", metavar="HIGHWATER", help="another build of Highwater, to compare with instead of Kafka")
-ARGUMENTS.add_argument("--warm-up", type=int, default=330, metavar="SECONDS", help="of transactions on Kafka, before they are measured (default: %(default)s)")
+ARGUMENTS.add_argument("--warm-up", type=int, metavar="SECONDS", help="of transactions on Kafka, before they are measured: 330, or 6 with --quick")
 ARGUMENTS.add_argument("--half-load", type=int, help="records/s for latencies, instead of half of what Kafka does with acks=all")
 ARGUMENTS.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a property of Highwater's, while tuning it")
 ARGUMENTS.add_argument("--turns", type=int, help="instead of 3, or 1 with --quick")
@@ -71,6 +71,8 @@ SHIPPED = ["-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=
 THEIRS = "baseline" if ARGUMENTS.baseline else "kafka"
 PRODUCERS = {"one producer": 1, "eight producers": 8}
 TRANSACTIONS_S = 1 if QUICK else 4
+TRANSACTIONS_WARM_S = (6 if QUICK else 330) if ARGUMENTS.warm_up is None else ARGUMENTS.warm_up
+
 PROTOCOLS, GROUP_PARTITIONS = ["classic", "consumer"], 200
 # With the default of 5 s, a rebalance would measure only that. For the same reason neither system waits a second between two assignments.
 HEARTBEATS = ["group.consumer.heartbeat.interval.ms=100", "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.assignment.interval.ms=0"]
@@ -358,7 +360,7 @@ def transactions(figures, clusters, ask):
     for cluster in clusters:
         # On Highwater only the client has to warm up.
         for _ in range(6 if cluster.name == "kafka" else 1):
-            rate, _, _ = transact(cluster, max(PRODUCERS.values()), max(1, ARGUMENTS.warm_up // 6))
+            rate, _, _ = transact(cluster, max(PRODUCERS.values()), max(1, TRANSACTIONS_WARM_S // 6))
             note(f"{cluster.name} warms up: {rate:.0f} transactions a second")
     for turn, (who, producers), cluster in itertools.product(range(TURNS), PRODUCERS.items(), clusters):
         note(f"{cluster.name}, turn {turn + 1} of {TURNS}")
