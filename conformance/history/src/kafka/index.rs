@@ -152,6 +152,8 @@ impl<'a> Index<'a> {
         order.sort_by_key(|at| operations[*at].start);
         order.into_iter().for_each(|at| index.add(at, &operations[at]));
         index.transactions.find_late_ends();
+        index.transactions.find_successors(operations);
+        super::leaderless::mark(&mut index);
         for inits in index.inits.values() {
             let (ids, mut known) =
                 (ok(inits).filter_map(|init| Some((init.at, init.op.producer_id?))), BTreeSet::new());

@@ -6,6 +6,7 @@ pub(crate) mod checks;
 mod cycles;
 mod end_offsets;
 mod index;
+mod leaderless;
 mod log;
 mod reads;
 #[cfg(test)]

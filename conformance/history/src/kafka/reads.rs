@@ -59,7 +59,7 @@ impl<'a> Observed<'a> {
     /// Whether its producer or a consumer saw it commit.
     pub(super) fn is_committed(&self, transaction: &Transaction<'_>) -> bool {
         transaction.is_committed()
-            || transaction.late_end.is_none()
+            || !transaction.may_get_other_marker()
                 && transaction.may_commit()
                 && self.reads(transaction).any().is_some()
     }

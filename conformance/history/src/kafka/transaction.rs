@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use super::index::{All, Seen};
-use super::{Op, Txn};
+use super::{Metadata, Op, Txn};
 use crate::operation::{NEVER, Operation, Time};
 
 #[derive(Debug, Default)]
@@ -31,17 +31,27 @@ pub(super) struct Transaction<'a> {
     markers: Vec<usize>,
     /// An EndTxn of an earlier transaction with the same epoch that may have ended this one, and that transaction's first operation.
     pub(super) late_end: Option<(Seen<'a, Txn>, usize)>,
+    /// When its producer began the next transaction, and when a later one first wrote, which shows this one to be complete.
+    pub(super) next_start: Option<Time>,
+    pub(super) completed_by: Option<Time>,
+    /// Shows that one of its partitions may have had no leader when it ended.
+    pub(super) leaderless: Option<Seen<'a, Metadata>>,
 }
 
 impl Transaction<'_> {
+    /// Whether, on Kafka too, it may have got the marker of another transaction.
+    pub(super) fn may_get_other_marker(&self) -> bool {
+        self.late_end.is_some() || self.leaderless.is_some() && self.next_start.is_some()
+    }
+
     /// Whether consumers must get its records.
     pub(super) fn is_committed(&self) -> bool {
-        self.committed.is_some() && self.late_end.is_none()
+        self.committed.is_some() && !self.may_get_other_marker()
     }
 
     /// Whether consumers may get them.
     pub(super) fn may_commit(&self) -> bool {
-        self.requested.is_some() && self.aborted.is_none() || self.late_end.is_some()
+        self.requested.is_some() && self.aborted.is_none() || self.may_get_other_marker()
     }
 
     /// The operations that show how it began and ended.
@@ -102,6 +112,16 @@ impl<'a> Transactions<'a> {
             Op::WriteTxnMarker(_) if !line.is_failed() => one.markers.push(at),
             Op::TxnProduce(_) | Op::TxnOffsetCommit(_) if line.is_ok() => _ = one.written.get_or_insert(at),
             _ => {}
+        }
+    }
+
+    pub(super) fn find_successors(&mut self, operations: &[Operation<Op>]) {
+        let mut later = FxHashMap::<i64, (Option<Time>, Option<Time>)>::default();
+        for one in self.all.iter_mut().rev() {
+            let Some((id, _)) = one.producer else { continue };
+            let later = later.entry(id).or_default();
+            (one.next_start, one.completed_by) = *later;
+            *later = (Some(one.start), one.written.map(|at| operations[at].ended()).or(later.1));
         }
     }
 

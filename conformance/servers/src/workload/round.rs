@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use highwater_conformance_history::History;
 use highwater_conformance_history::operation::{Node, Protocol};
+use highwater_conformance_history::{Anomaly, History};
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
 use tokio::runtime::{Builder, Runtime};
@@ -54,6 +54,7 @@ pub(super) struct Played {
     /// What the proxies found.
     pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) left_out: BTreeSet<String>,
+    pub(super) warnings: Vec<Anomaly>,
 }
 
 #[derive(Default)]
@@ -145,6 +146,7 @@ pub(super) fn play<W: Workload>(
         stop,
         violations,
         left_out: statuses.left_out(),
+        warnings: statuses.warnings(),
     })
 }
 

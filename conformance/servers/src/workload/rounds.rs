@@ -176,6 +176,7 @@ impl Judge<'_> {
             warnings: findings
                 .warnings
                 .iter()
+                .chain(&played.warnings)
                 .map(|one| (one.clause, one.as_warning()))
                 .chain(findings.cycles.iter().map(|one| (one.kind, one.to_string())))
                 .collect(),

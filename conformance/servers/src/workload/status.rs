@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+use highwater_conformance_history::Anomaly;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -20,6 +21,7 @@ struct Shared {
     /// The clients that have ever succeeded, also those that have ended.
     served: BTreeSet<String>,
     left_out: BTreeSet<String>,
+    warnings: Vec<Anomaly>,
     panic: Option<String>,
 }
 
@@ -83,6 +85,15 @@ impl Statuses {
 
     pub(super) fn left_out(&self) -> BTreeSet<String> {
         lock(&self.0).left_out.clone()
+    }
+
+    /// Notes an anomaly that the history does not show, and that Kafka has too.
+    pub(super) fn warn(&self, anomaly: Anomaly) {
+        lock(&self.0).warnings.push(anomaly);
+    }
+
+    pub(super) fn warnings(&self) -> Vec<Anomaly> {
+        lock(&self.0).warnings.clone()
     }
 
     pub(super) fn panic(&self) -> Option<String> {

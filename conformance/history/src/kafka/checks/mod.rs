@@ -18,7 +18,7 @@ use super::index::{GroupOperations, Index};
 use super::log::Log;
 use super::reads::{Observed, Reads};
 use super::transaction::Transaction;
-use super::{Op, cycles};
+use super::{Metadata, Op, cycles};
 use crate::anomaly::{Checked, Table, table};
 use crate::operation::{Operation, Protocol};
 use crate::{Anomaly, Check, Findings};
@@ -145,8 +145,21 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
     }
     let observed = Observed::new(&index, logs);
     for (check, function) in OF_EACH_TRANSACTION {
-        let mut undisturbed = index.transactions.all.iter().filter(|one| one.late_end.is_none());
-        add(check, undisturbed.try_for_each(|one| function(one, observed.reads(one))), &Vec::new);
+        let (mut first, mut explained) = (Ok(()), Ok(()));
+        for one in index.transactions.all.iter().filter(|one| one.late_end.is_none()) {
+            let Err(mut anomaly) = function(one, observed.reads(one)) else { continue };
+            let Some(metadata) = skipped_marker(one, &anomaly, operations) else {
+                first = Err(anomaly);
+                break;
+            };
+            anomaly.found = format!(
+                "{}; {}-{} may have had no leader when it ended",
+                anomaly.found, metadata.topic, metadata.partition
+            );
+            explained = explained.and(Err(anomaly));
+        }
+        add(check, first, &Vec::new);
+        as_in_kafka.push((check.clause, explained));
     }
     OF_TRANSACTIONS.iter().for_each(|(check, function)| add(check, function(&observed), &Vec::new));
     for group in index.groups.values() {
@@ -170,6 +183,19 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
         .filter_map(|(clause, checked)| Some(Anomaly { clause, ..*checked.err()? }))
         .collect();
     Findings { anomalies, unverified, warnings, cycles: cycles::find(&observed) }
+}
+
+/// A skipped marker explains only what consumers saw after the producer's next transaction began.
+fn skipped_marker<'a>(
+    transaction: &Transaction<'a>,
+    anomaly: &Anomaly,
+    operations: &[Operation<Op>],
+) -> Option<&'a Metadata> {
+    let (seen, next) = transaction.leaderless.zip(transaction.next_start)?;
+    let mut shown = anomaly.operations.iter().map(|at| &operations[*at]);
+    shown
+        .any(|one| matches!(one.op, Op::FetchCommitted(_) | Op::OffsetFetch(_)) && one.ended() >= next)
+        .then_some(seen.op)
 }
 
 /// The anomalies that a late EndTxn explains. Every broker has them below transaction version 2, so they must hide no others.

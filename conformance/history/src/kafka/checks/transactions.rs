@@ -139,7 +139,7 @@ pub(super) fn input_is_processed_exactly_once(observed: &Observed<'_>) -> Checke
         let mut consumed = BTreeMap::new();
         for commit in register.writes.iter().filter(|commit| !commit.is_failed()) {
             let may_commit = |one: &&Transaction<'_>| {
-                one.late_end.is_some() || one.may_commit() && observed.reads(one).skip.is_none()
+                one.may_get_other_marker() || one.may_commit() && observed.reads(one).skip.is_none()
             };
             let Some(transaction) = observed.index.transactions.of(commit).filter(may_commit) else {
                 continue;

@@ -85,6 +85,28 @@ fn late_end_is_blamed_only_if_it_may_have_arrived_in_the_same_epoch() {
 }
 
 #[test]
+fn skipped_marker_is_a_warning_only_where_kafka_skips_it() {
+    let next =
+        "7 n1 ok txn-produce [c] transaction=y partition=1 offset=0; 6 n1 ok begin-txn transaction=y NEW";
+    let (none, back) = ("ok metadata leader_epoch=1", "ok metadata leader=1 leader_epoch=2");
+    for (between, is_warning) in [
+        (format!("5 n1 {none}; {next}"), true),
+        (format!("LEADS; 5 n2 {back}; {next}"), true),
+        (format!("LEADS; 5 n2 {none} leader=2; {next}"), false),
+        (format!("5 n1 {none}"), false),
+        (format!("5 n1 {none}; 10 n1 ok begin-txn transaction=y NEW"), false),
+        (format!("5 n1 {none} partition=1; {next}"), false),
+        (format!("0 n1 {none}; 1 n1 {back}; {next}"), false),
+        (format!("4 n1 ok fetch-committed offset=2 last_stable_offset=3; 5 n1 {none}; {next}"), false),
+    ] {
+        let text = format!("WROTE; 3 n1 ok abort-txn; {between}; 9 n1 ok fetch-committed [a@0 b@1] offset=0");
+        let findings = history(&expanded(&text)).check();
+        let counts = (findings.warnings.len(), findings.anomalies.len());
+        assert_eq!(counts, if is_warning { (1, 0) } else { (0, 1) }, "{text}: {findings:?}");
+    }
+}
+
+#[test]
 fn cycles_are_reported_apart_from_anomalies() {
     for (step, expected) in [
         ("6 n1 ok commit-txn", ""),

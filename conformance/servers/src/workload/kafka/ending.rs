@@ -19,8 +19,8 @@ use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
-    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, members, minority, reassignments,
-    retention, scripts, settling, transactions,
+    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
+    reassignments, retention, scripts, settling, transactions,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -58,7 +58,9 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
         .kafka
         .readers
         .iter()
-        .filter(|(name, _)| !name.starts_with("metadata") && *name != "quorum")
+        .filter(|(name, _)| {
+            !name.starts_with("metadata") && !["quorum", hanging::NAME].contains(&name.as_str())
+        })
         .for_each(|(_, task)| task.abort());
     ending.kafka.await_health(ending.nemesis).await?;
     ending.add_temporary_topics();
@@ -76,6 +78,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
         return ending.clean_up().await;
     }
     ending.restart_single_node().await?;
+    ending.kafka.readers.get(hanging::NAME).inspect(|task| task.abort());
     ending.client.shared.context.recorder.close();
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;
     minority::run(&ending.kafka, ending.nemesis).await?;

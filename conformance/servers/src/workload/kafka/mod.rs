@@ -8,6 +8,7 @@ mod client;
 mod commits;
 mod consumer_members;
 mod ending;
+mod hanging;
 mod lookups;
 mod members;
 mod minority;
@@ -33,7 +34,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
-use highwater_wire::Uuid;
+use highwater_wire::{Str, Uuid};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -77,6 +78,8 @@ struct Shared {
     incarnations: Mutex<BTreeMap<String, Vec<Uuid>>>,
     /// The generation and the assignment of each group member that has one.
     assignments: Mutex<BTreeMap<String, (i32, Vec<String>)>>,
+    /// By producer id.
+    transactional_ids: Mutex<BTreeMap<i64, Str>>,
     /// The members that are to leave their groups for good.
     leaving: Mutex<Vec<String>>,
     /// Set after the faults. From then on group members neither leave nor fall silent, and no transaction begins.
@@ -204,6 +207,9 @@ impl Kafka {
                 transactions::run(client, number, Arc::clone(&all), Arc::clone(subscribed))
             });
         }
+        if support.transactions && !self.shared.context.is_shared {
+            self.spawn(hanging::NAME.to_owned(), false, |client| hanging::run(client, Arc::clone(&all)));
+        }
         for group in [CONSUMER_GROUP, MIXED_GROUP].into_iter().filter(|_| support.consumer_protocol) {
             for number in 1..=MEMBERS {
                 let (name, partitions) = (members::name(group, number), Arc::clone(subscribed));
@@ -324,6 +330,7 @@ impl Workload for Kafka {
             view: Mutex::default(),
             incarnations: Mutex::default(),
             assignments: Mutex::default(),
+            transactional_ids: Mutex::default(),
             leaving: Mutex::default(),
             is_ending: AtomicBool::new(false),
             adds_topic: AtomicBool::new(false),

@@ -13,7 +13,7 @@ use super::topics::Partition;
 use crate::workload::recorder::lock;
 use crate::workload::{Nemesis, Requirement, Stop};
 
-const ENDS_TRANSACTIONS: Requirement =
+pub(super) const ENDS_TRANSACTIONS: Requirement =
     ("transactions/liveness/1", "that every transaction ends, at the latest after its timeout");
 
 /// The control record that ends a transaction.

@@ -25,6 +25,7 @@ use super::client::{Client, Failure, TIMEOUT, check, record};
 use super::commits::{self, TRANSACTION_KEY, find_coordinator, loses_coordinator};
 use super::producers::{Batch, InTransaction, produce};
 use super::topics::Partition;
+use crate::workload::recorder::lock;
 
 /// A `transaction.timeout.ms` that outlasts a failover.
 pub(super) const LONG_TIMEOUT_MS: i32 = 10_000;
@@ -77,7 +78,10 @@ impl TxnProducer {
     /// Takes a new transactional id.
     pub(super) fn new(client: &mut Client, is_version_2: bool) -> Self {
         let name = client.unique();
-        let transactional_id = format!("{}id-{name}", client.shared.context.prefix).as_str().into();
+        Self::with_id(format!("{}id-{name}", client.shared.context.prefix).as_str().into(), is_version_2)
+    }
+
+    pub(super) fn with_id(transactional_id: Str, is_version_2: bool) -> Self {
         Self {
             transactional_id,
             is_version_2,
@@ -209,6 +213,7 @@ impl TxnProducer {
         );
         let response = response.await?;
         self.take_epoch(response.producer_id, response.producer_epoch);
+        lock(&client.shared.transactional_ids).insert(self.id, self.transactional_id.clone());
         (self.needs_epoch, self.ended) = (false, None);
         Ok(())
     }
@@ -244,6 +249,42 @@ impl TxnProducer {
         }
     }
 
+    pub(super) async fn add_partition(
+        &mut self,
+        client: &mut Client,
+        name: Str,
+        index: i32,
+    ) -> Result<(), Failure> {
+        let request = AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: self.transactional_id.clone(),
+            v3_and_below_producer_id: self.id,
+            v3_and_below_producer_epoch: self.epoch,
+            v3_and_below_topics: vec![AddPartitionsToTxnTopic { name, partitions: vec![index] }],
+            ..Default::default()
+        };
+        self.ask_coordinator(client, (request, OLD_ADD), None, |response, _| {
+            Some(
+                response
+                    .results_by_topic_v3_and_below
+                    .first()?
+                    .results_by_partition
+                    .first()?
+                    .partition_error_code,
+            )
+        })
+        .await?;
+        self.check_completion()
+    }
+
+    pub(super) async fn add_group(&mut self, client: &mut Client, group_id: Str) -> Result<(), Failure> {
+        let (transactional_id, producer_id, producer_epoch) =
+            (self.transactional_id.clone(), self.id, self.epoch);
+        let request = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id };
+        self.ask_coordinator(client, (request, i16::MAX), None, |response, _| Some(response.error_code))
+            .await?;
+        self.check_completion()
+    }
+
     /// After a failure here or in [`Self::commit_offset`], the transaction must not be committed.
     pub(super) async fn write(
         &mut self,
@@ -252,28 +293,7 @@ impl TxnProducer {
         records: Vec<Record>,
     ) -> Result<(), Failure> {
         if self.must_add(partition.to_string()) {
-            let request = AddPartitionsToTxnRequest {
-                v3_and_below_transactional_id: self.transactional_id.clone(),
-                v3_and_below_producer_id: self.id,
-                v3_and_below_producer_epoch: self.epoch,
-                v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                    name: partition.name.clone(),
-                    partitions: vec![partition.index],
-                }],
-                ..Default::default()
-            };
-            self.ask_coordinator(client, (request, OLD_ADD), None, |response, _| {
-                Some(
-                    response
-                        .results_by_topic_v3_and_below
-                        .first()?
-                        .results_by_partition
-                        .first()?
-                        .partition_error_code,
-                )
-            })
-            .await?;
-            self.check_completion()?;
+            self.add_partition(client, partition.name.clone(), partition.index).await?;
         }
         let sequence = self.sequences.get(&partition.to_string()).copied().unwrap_or(0);
         let (next, since) = (sequence + records.len() as i32, Instant::now());
@@ -323,11 +343,7 @@ impl TxnProducer {
         let (transactional_id, group_id) = (self.transactional_id.clone(), Str::from(from.group.as_str()));
         let (producer_id, producer_epoch) = (self.id, self.epoch);
         if self.must_add(from.group.clone()) {
-            let (transactional_id, group_id) = (transactional_id.clone(), group_id.clone());
-            let request = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id };
-            self.ask_coordinator(client, (request, i16::MAX), None, |response, _| Some(response.error_code))
-                .await?;
-            self.check_completion()?;
+            self.add_group(client, group_id.clone()).await?;
         }
         let commit = commits::unique_commit(client, from, partition, offset);
         let partitions = vec![TxnOffsetCommitRequestPartition {

@@ -1,6 +1,6 @@
 //! What each node's Metadata says, and whether that is a healthy cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::{ListTopics, Metadata, Op};
@@ -53,9 +53,28 @@ pub(super) struct View {
     nodes: BTreeMap<Node, NodeView>,
     /// The active controller, with its epoch if it has one.
     controller: Option<(Node, Option<i32>)>,
+    /// The partitions that may have had no leader since [`super::hanging`] last looked at them.
+    pub(super) leaderless: BTreeSet<(String, i32)>,
 }
 
 impl View {
+    /// An epoch that nobody saw counts as one without a leader.
+    fn note_leaderless(&mut self, topics: &BTreeMap<String, TopicView>) {
+        for (name, topic) in topics {
+            for (index, now) in &topic.partitions {
+                let known = self
+                    .nodes
+                    .values()
+                    .filter_map(|node| node.topics.get(name)?.partitions.get(index)?.epoch);
+                let has_gap =
+                    known.max().zip(now.epoch).is_some_and(|(old, new)| new.saturating_sub(old) > 1);
+                if now.leader.is_none() || has_gap {
+                    self.leaderless.insert((name.clone(), *index));
+                }
+            }
+        }
+    }
+
     /// A partition as one node last described it.
     pub(super) fn at(&self, node: Node, partition: &Partition) -> Option<&PartitionView> {
         self.nodes.get(&node)?.topics.get(&partition.topic)?.partitions.get(&partition.index)
@@ -231,6 +250,8 @@ pub(super) async fn poll(mut client: Client, node: Node) {
             if let Ok(response) = result {
                 let topics = topics(&client, &response);
                 record_changes(&client, node, requested, &view.topics, &topics);
+                all.note_leaderless(&topics);
+                let view = all.nodes.entry(node).or_default();
                 (view.brokers, view.topics) = (response.brokers.len(), topics);
             }
         }
