@@ -138,7 +138,11 @@ impl Decider<'_> {
             epoch => (current.producer_id, epoch.saturating_sub(1)),
         };
         if producer == predecessor {
-            return if current.state.is_complete() {
+            // Clients treat `InvalidTxnState` as fatal, so a commit that lost to the timeout is fenced (KAFKA-20785).
+            let has_timed_out = current.state == TransactionState::CompleteAbort
+                && self.context.wall_ms().saturating_sub(current.start_timestamp_ms)
+                    >= current.timeout_ms.into();
+            return if current.state.is_complete() && !(commit && has_timed_out) {
                 repeated_end(current, commit)
             } else {
                 Err(ProducerFenced)

@@ -82,7 +82,7 @@ pub(super) fn same<T: PartialEq + Debug>(step: &str, found: T, expected: T) -> S
     if found == expected { Ok(()) } else { Err(wrong(step, &found, &expected)) }
 }
 
-fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
+pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
     if found == expected {
         return Ok(());
     }
@@ -231,7 +231,7 @@ impl Script {
     }
 
     /// Retries a request as Kafka's clients do, unless its error is the expected one.
-    async fn ask<R: Request>(
+    pub(super) async fn ask<R: Request>(
         &mut self,
         step: &str,
         request: R,

@@ -19,10 +19,14 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::groups::{Member, SHORT_MS};
 use super::records::batch_from;
-use super::script::{HOUR_MS, LONG_MS, Script, Stage, Step, eventually, needs, same, sleep_ms, sorted};
+use super::script::{
+    HOUR_MS, LONG_MS, Script, Stage, Step, eventually, needs, same, same_code, sleep_ms, sorted,
+};
 use crate::client::now;
 use crate::workload::kafka::TRANSACTION_REPLICAS;
 use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
+
+const OPPOSITE: &str = "the opposite decision";
 
 #[derive(Clone, Default)]
 pub(super) struct Producer {
@@ -89,7 +93,11 @@ impl Producer {
             producer_epoch: self.epoch,
             committed,
         };
-        let response = s.gets(step, request, code).await?;
+        let (found, response) = s.ask(step, request, code).await?;
+        // With KAFKA-20785 fixed, a commit after the abort is fenced.
+        if !(step == OPPOSITE && self.is_version_2 && committed && found == ErrorCode::PRODUCER_FENCED) {
+            same_code(highwater_wire::ApiKey::EndTxn, step, found, code)?;
+        }
         Ok(if self.is_version_2 { response.producer_epoch } else { self.epoch })
     }
 
@@ -202,7 +210,7 @@ async fn transactions(s: &mut Script, is_version_2: bool) -> Step {
             late.try_end(s, "a retry", is_commit, ErrorCode::NONE).await?,
             producer.epoch,
         )?;
-        late.try_end(s, "the opposite decision", !is_commit, ErrorCode::INVALID_TXN_STATE).await?;
+        late.try_end(s, OPPOSITE, !is_commit, ErrorCode::INVALID_TXN_STATE).await?;
         let code =
             if is_version_2 { ErrorCode::INVALID_PRODUCER_EPOCH } else { ErrorCode::TRANSACTION_ABORTABLE };
         late.produce(s, "a write after the end", "late", code).await?;
