@@ -145,6 +145,9 @@ pub(crate) enum Subcommand {
     #[cfg(feature = "full")]
     #[command(after_help = GROUPS_EXAMPLES)]
     Groups(highwater_tool::groups::GroupsArgs),
+    /// Add, remove and list ACLs (kafka-acls.sh)
+    #[cfg(feature = "full")]
+    Acls(highwater_tool::acls::AclsArgs),
     /// Inspect and abort transactions (kafka-transactions.sh)
     #[cfg(feature = "full")]
     Transactions(highwater_tool::transactions::TransactionsArgs),

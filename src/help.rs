@@ -33,6 +33,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
             "groups",
             "transactions",
             "configs",
+            "acls",
             "quorum",
             "features",
             "elect",

@@ -122,6 +122,10 @@ fn main() -> ExitCode {
         #[cfg(feature = "full")]
         Subcommand::Groups(arguments) => tool::run(|out, err| groups::run(arguments, out, err)),
         #[cfg(feature = "full")]
+        Subcommand::Acls(arguments) => tool::talk(|out, err| {
+            highwater_tool::acls::run(arguments, &mut std::io::stdin().lock(), out, err)
+        }),
+        #[cfg(feature = "full")]
         Subcommand::Transactions(arguments) => {
             tool::run(|out, err| highwater_tool::transactions::run(arguments, out, err))
         }

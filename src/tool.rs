@@ -11,13 +11,14 @@ use highwater_tool::{ExitKind, ToolError};
 use crate::output::{self, Exit, Failure};
 
 /// The subcommands that imitate a tool of Kafka's.
-const TOOLS: [&str; 13] = [
+const TOOLS: [&str; 14] = [
     "topics",
     "produce",
     "consume",
     "groups",
     "transactions",
     "configs",
+    "acls",
     "quorum",
     "features",
     "elect",

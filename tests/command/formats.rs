@@ -132,6 +132,20 @@ fn node_with_transactions_and_a_consumer_group_opens() {
 }
 
 #[test]
+fn node_with_acls_and_quotas_opens() {
+    let sample = Sample::of_version(10, "acls");
+    let broker = sample.serve("broker server.properties");
+    let tool = |code, line: &str| sample.run(code, &format!("{line} --bootstrap-server {}", broker.address));
+    tool(1, "configs --describe --topic kept-secret");
+    tool(0, "configs --describe --topic removed-secret");
+    let quotas = tool(0, "configs --describe --entity-type users --entity-type clients");
+    assert_eq!(
+        quotas,
+        "Quota configs for user-principal 'kept', the default client-id are producer_byte_rate=1024.0\n"
+    );
+}
+
+#[test]
 fn controller_finds_the_voters_in_its_snapshot_and_its_log() {
     let sample = Sample::of_version(4, "voters");
     let controller = sample.serve("broker two.properties --override listeners=CONTROLLER://127.0.0.1:0");

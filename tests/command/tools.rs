@@ -162,12 +162,17 @@ fn help_version_and_refusals_never_connect() {
     }
     prints(0, &format!("topics {place} --delete --topic t --help"), &["Usage:"]);
     prints(2, &format!("topics {place} --delete --topic --help"), &["a value is required"]);
-    prints(
-        2,
-        &format!("configs {place} --describe --client c"),
-        &["--client is not supported: there are no quotas"],
-    );
-    prints(2, &format!("configs {place} --describe --entity-type ips"), &["there are no quotas"]);
+    for (line, expected) in [
+        ("configs --describe --ip ::1 --user a", "give one entity, or a user and a client"),
+        ("acls --add --topic t", "give --allow-principal"),
+        ("acls --remove --force --topic t --operation Read", "give --allow-principal"),
+        ("acls --remove --force --topic t --allow-host ::1", "--allow-principal"),
+        ("acls --remove --force", "give a resource"),
+        ("acls --add --topic t --allow-principal alice", "expected TYPE:NAME"),
+        ("acls --add --group g --allow-principal User:a --operation Write", "has no operation WRITE"),
+    ] {
+        prints(2, &format!("{line} {place}"), &[expected]);
+    }
     prints(2, "dump-log --share-group-state-decoder --files a.log", &["there are no share groups"]);
     assert!(listener.accept().is_err());
 }

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from layouts import KAFKA_SETTINGS, SETTINGS, Layout
-from protocol import Connection, Message, Schemas
+from protocol import LOCALHOST, Connection, Message, Schemas
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from ports import free_ports
@@ -80,7 +80,8 @@ class Cluster:
         self.home = work / f"{layout.name}-{name}"
         endpoints = [(node, BROKER) for node in layout.brokers] + [(node, CONTROLLER) for node in layout.controllers]
         self.ports = dict(zip(endpoints, free_ports(len(endpoints))))
-        self.connections: dict[Endpoint, Connection] = {}
+        # By endpoint and source address.
+        self.connections: dict[Endpoint, dict[str, Connection]] = {}
         self.running: set[int] = set()
         self.starts = 0
 
@@ -149,20 +150,21 @@ class Cluster:
                 self.stop(node, kill=True)
 
     def disconnect(self, at: Endpoint) -> None:
-        if connection := self.connections.pop(at, None):
+        for connection in self.connections.pop(at, {}).values():
             connection.close()
 
     def failure(self, what: str) -> BrokerFailure:
         return failure(f"{self.name} ({self.layout.name})", what, self.log)
 
-    def ask(self, api: str, version: int, body: Message, at: Endpoint | int | None = None, quirk: str | None = None) -> Message:
+    def ask(self, api: str, version: int, body: Message, at: Endpoint | int | None = None, quirk: str | None = None, source: str = LOCALHOST) -> Message:
         """Asks at an endpoint, a broker, or the first broker that runs."""
         if not isinstance(at, tuple):
             at = (at or self.brokers[0], BROKER)
         try:
-            if at not in self.connections:
-                self.connections[at] = Connection(self.schemas, self.ports[at])
-            return self.connections[at].ask(api, version, body, quirk)
+            connections = self.connections.setdefault(at, {})
+            if source not in connections:
+                connections[source] = Connection(self.schemas, self.ports[at], source)
+            return connections[source].ask(api, version, body, quirk)
         except TimeoutError as error:
             self.disconnect(at)
             raise self.failure(f"did not answer {api} v{version} at node {at[0]}") from error

@@ -11,6 +11,7 @@ from typing import Any
 import batches
 from brokers import BROKER, CONTROLLER, Cluster, Endpoint
 from coordinator_operations import MEMBERS
+from layouts import AUTHORIZER
 from operations import CURRENT, Operation
 from protocol import Message
 from settling import EARLIEST, PERMANENT, SOFTWARE, TOPIC_ALREADY_EXISTS, Partition, Settler, error_codes
@@ -20,6 +21,7 @@ INVALID_REQUEST, MEMBER_ID_REQUIRED = 42, 79
 # Kafka 3 on ZooKeeper serves these only on its controller.
 FOR_CONTROLLER = {"CreateTopics", "DeleteTopics", "CreatePartitions", "ElectLeaders", "ListPartitionReassignments"}
 CHANGES_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "UpdateFeatures", "UnregisterBroker"}
+CHANGES_METADATA |= {"CreateAcls", "DeleteAcls", "AlterClientQuotas"}
 READS_REPLICAS = {"Fetch", "ListOffsets", "DescribeLogDirs", "DescribeProducers", "OffsetForLeaderEpoch"}
 RECENT_AGE_MS = 60_000
 
@@ -81,7 +83,7 @@ class Driver(Settler):
         return {listed["GroupId"] for listed, committed in self.groups() if committed["Topics"] or listed["ProtocolType"]}
 
     def reset(self, now_ms: int) -> None:
-        """Deletes all topics and groups, which is much cheaper than a new cluster."""
+        """Deletes all topics, groups, quotas and ACLs, which is much cheaper than a new cluster."""
         self.start_stopped()
         if any(one["LeaderId"] != one["ReplicaNodes"][0] for _, one in self.partitions()):
             self.elect_preferred()
@@ -97,6 +99,13 @@ class Driver(Settler):
                 self.ask("DeleteGroups", 2, {"GroupsNames": [*GROUPS, *MEMBERS]}, node)
         self.agrees()
         answers.append(self.administer("DeleteTopics", 5, {"TopicNames": self.names()}))
+        if self.layout.controllers and (quotas := self.ask("DescribeClientQuotas", 1, {})["Entries"]):
+            entries = [one | {"Ops": [value | {"Remove": True} for value in one["Values"]]} for one in quotas]
+            answers.append(self.ask("AlterClientQuotas", 1, {"Entries": entries}))
+        if self.layout is AUTHORIZER:
+            # Those of User:ANONYMOUS are the same in every sequence.
+            every = {"ResourceTypeFilter": 1, "ResourceNameFilter": None, "PatternTypeFilter": 1, "HostFilter": None, "Operation": 1, "PermissionType": 1}
+            answers.append(self.ask("DeleteAcls", 3, {"Filters": [every | {"PrincipalFilter": name} for name in ("User:a", "Group:a")]}))
         if any(error_codes(answers)):
             raise self.cluster.failure(f"refused to delete its topics and groups: {answers}")
         self.settle(lambda: not self.names())
@@ -186,14 +195,17 @@ class Driver(Settler):
     def request(self, operation: Operation, at: Endpoint) -> Message:
         api, version, group = operation.api, operation.version, operation.body.get("GroupId", "")
         body = self.concrete(operation.body, self.members.get(group, ("", -1)))
-        if api in READS_REPLICAS:
+        if api in READS_REPLICAS and at[1] == BROKER:
             self.catch_up([at[0]], {name for name, _ in named_partitions(body)} or None)
+        elif api == "ConsumerGroupHeartbeat" and self.layout is AUTHORIZER:
+            # A member must not return to an older connection.
+            self.cluster.disconnect(at)
         elif api in ("ElectLeaders", "AlterPartitionReassignments"):
             self.catch_up(self.cluster.brokers)
         elif api in ("Produce", "DeleteRecords"):
             for topics in self.behind.values():
                 topics.update(name for name, _ in named_partitions(body))
-        answer = self.ask(api, version, body, at, operation.quirk)
+        answer = self.ask(api, version, body, at, operation.quirk, operation.source)
         if api in CHANGES_METADATA and 0 in error_codes(answer) and not (body.get("ValidateOnly") and (api, version) != ("UpdateFeatures", 0)):
             self.follow_change(api, body, answer)
         elif api == "Metadata" and body["AllowAutoTopicCreation"] and body["Topics"]:
@@ -207,7 +219,7 @@ class Driver(Settler):
         elif api == "Produce":
             if body["Acks"] == 0:
                 # An error closes the connection, which the next request finds.
-                self.ask("Metadata", 1, {"Topics": []}, at)
+                self.ask("Metadata", 1, {"Topics": []}, at, source=operation.source)
             if body["Acks"] in (0, 1):
                 self.wait_for_high_watermarks()
             # No two batches get the same append time.
@@ -220,12 +232,17 @@ class Driver(Settler):
             return self.finish_join(version, body, answer, at)
         elif api == "LeaveGroup" and not any(error_codes(answer)) and (version < 3 or body["Members"]):
             self.members.pop(group, None)
+        elif api == "DescribeAcls":
+            answer["Resources"] = [resource | {"Acls": acl} for resource in answer["Resources"] for acl in resource["Acls"]]
         elif api == "DescribeQuorum":
             self.abstract_quorum(answer)
         elif api == "DescribeLogDirs":
             self.abstract_sizes(answer)
         elif api == "DescribeCluster" and at[1] == CONTROLLER and answer["ControllerId"] == self.controller():
             answer["ControllerId"] = "active controller"
+        if api.endswith("ClientQuotas") and answer["Entries"]:
+            # Neither the entities nor their parts have an order.
+            answer["Entries"] = sorted(({**one, "Entity": sorted(map(str, one["Entity"]))} for one in answer["Entries"]), key=lambda one: one["Entity"])
         return answer
 
     def follow_change(self, api: str, body: Message, answer: Message) -> None:

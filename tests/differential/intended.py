@@ -17,6 +17,7 @@ INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_
 
 NOT_LEADER, NOT_COORDINATOR, INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_CONTROLLER = 6, 16, 24, 26, 41
 METADATA_TOO_LARGE, STALE_MEMBER_EPOCH = 12, 113
+TOPIC_DENIED, CLUSTER_DENIED = 29, 31
 STALE = [STALE_MEMBER_EPOCH, ILLEGAL_GENERATION]
 BAD_BATCH = [INVALID_RECORD, CORRUPT_MESSAGE, UNSUPPORTED_COMPRESSION]
 
@@ -242,6 +243,13 @@ RULES = [
     Rule("refusal-details", ["DescribeQuorum.Topics.Partitions.*"], lambda d: d.kafka == 0 and d.kafka_parent.get("ErrorCode", NONE) != NONE),
     Rule("refusal-details", ["JoinGroup.First.MemberId"], lambda d: d.kafka == "" and d.kafka_parent["ErrorCode"] == NOT_COORDINATOR),
     Rule("refusal-details", ["ShareGroupHeartbeat.MemberId", "StreamsGroupHeartbeat.Status"], lambda d: not d.kafka and not d.highwater),
+    Rule("refusal-details", ["ListPartitionReassignments.Topics"], lambda d: d.kafka_parent["ErrorCode"] == CLUSTER_DENIED and not d.highwater),
+    Rule("several-faults", ["*Acls.Closed"], lambda d: set(error_codes(d.highwater_parent)) == {CLUSTER_DENIED}),
+    Rule("several-faults", [ALTER_ERROR], codes([INVALID_REQUEST], [TOPIC_DENIED])),
+    Rule("several-faults", [PRODUCE_ERROR], codes([TOPIC_DENIED], [INVALID_ACKS])),
+    Rule("several-faults", [CREATE_ERROR], lambda d: d.highwater == TOPIC_DENIED and identity(d.kafka_parent) == "__cluster_metadata"),
+    Rule("filter-as-acl", ["CreateAcls.Results.ErrorCode"], codes([UNKNOWN_SERVER_ERROR], [INVALID_REQUEST])),
+    Rule("filter-as-acl", ["CreateAcls.Results.ErrorCode"], codes([UNKNOWN_SERVER_ERROR], [NONE]), diverges=True),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.operation.node == "controller" and highwater_says(d, "has no value"), diverges=True),
     Rule(

@@ -94,4 +94,8 @@ ZOOKEEPER = Layout("zookeeper", [1, 2, 3], [], f"{REPLICATED}{DEFAULTS}zookeeper
 # The same brokers on KRaft. Kafka 4 has no ZooKeeper mode, so this shows what it answers where Kafka 3 answers otherwise.
 ZOOKEEPER_ON_KRAFT = Layout("zookeeper-on-kraft", [1, 2, 3], [11], REPLICATED + QUORUM + DEFAULTS, transaction_version=0, group_version=0)
 
-LAYOUTS = {layout.name: layout for layout in (SINGLE, SEPARATE, ZOOKEEPER)}
+# Everyone may do everything until access.py has added its ACLs.
+WITH_ACLS = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nallow.everyone.if.no.acl.found=true\n"
+AUTHORIZER = Layout("authorizer", [1], [11], QUORUM + WITH_ACLS)
+
+LAYOUTS = {layout.name: layout for layout in (SINGLE, SEPARATE, ZOOKEEPER, AUTHORIZER)}

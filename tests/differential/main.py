@@ -11,12 +11,13 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import asdict
 from pathlib import Path
 
+import access
 from advertised import Uncovered, advertised, to_exercise
 from brokers import BrokerFailure, Highwater, Jvm, Kafka
 from compare import Difference, brief
 from coordinator_driver import CoordinatorDriver
 from coordinator_operations import CoordinatorGenerator
-from layouts import LAYOUTS, ZOOKEEPER_ON_KRAFT, Layout
+from layouts import AUTHORIZER, LAYOUTS, ZOOKEEPER_ON_KRAFT, Layout
 from operations import Generator, Operation, Versions
 from pair import Pair, Tally
 from protocol import Schemas
@@ -46,7 +47,7 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/differential", description=__doc__)
     for name in ("--highwater", "--kafka", "--kafka-3"):
         parser.add_argument(name, type=Path, required=True, help=argparse.SUPPRESS)
-    parser.add_argument("--layout", action="append", choices=LAYOUTS, help="run only this layout; may be repeated (default: all)")
+    parser.add_argument("--layout", action="append", choices=LAYOUTS, help="run only this layout; may be repeated (default: all but authorizer)")
     parser.add_argument("--operations", type=int, default=750, help="compare at least this many operations, shared among the layouts (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the first sequence; the following ones count up (default: %(default)s)")
     parser.add_argument("--keep-going", action="store_true", help="after a difference, go on with the next seed; each kind is reported once")
@@ -55,7 +56,7 @@ def arguments() -> argparse.Namespace:
     options = parser.parse_args()
     if options.operations < 1:
         parser.error("--operations must be at least 1")
-    options.layout = list(dict.fromkeys(options.layout or (["single"] if options.replay else LAYOUTS)))
+    options.layout = list(dict.fromkeys(options.layout or (["single"] if options.replay else [name for name in LAYOUTS if name != AUTHORIZER.name])))
     return options
 
 
@@ -78,12 +79,15 @@ def report(pair: Pair, name: str, difference: Difference, seconds: float) -> Non
     path.write_text("".join(json.dumps(asdict(one)) + "\n" for one in operations))
     print(f"{difference}\nShrunk to {len(operations)} operations (.ci/differential --layout {layout} --replay {path}), ending with:")
     for one in operations[-8:]:
-        print(f"  {one.api} v{one.version} at {one.node} {brief(one.body, 600)} {one.quirk or ''}", flush=True)
+        print(f"  {one.api} v{one.version} at {one.node} from {one.source} {brief(one.body, 600)} {one.quirk or ''}", flush=True)
 
 
 def sequences(layout: Layout, versions: Versions, tally: Tally, options: argparse.Namespace) -> Iterator[tuple[str, list[Operation]]]:
     """With their names: the seeded sequences, the fixed ones, and then every version that those left out."""
     seed = options.seed
+    if layout is AUTHORIZER:
+        yield from access.sequences(layout, versions, seed)
+        return
     while tally.operations.total() * len(options.layout) < options.operations:
         yield from ((f"{name}-{seed}", generator(layout, versions, seed).sequence()) for name, generator in GENERATORS.items())
         seed += 1
@@ -123,7 +127,10 @@ def explore(pair: Pair, options: argparse.Namespace) -> tuple[int, int]:
             break
         if number % 20 == 0:
             print(f"{tally.operations.total()} operations after {time.monotonic() - began:.0f} s", flush=True)
-    if not kinds and not layout.replicated and (unseen := [name for code, name in REFUSALS.items() if code not in tally.codes]):
+    if layout is AUTHORIZER:
+        if not kinds and (open_to_all := sorted({api for _, api, _ in wanted} - tally.denied - access.NEVER_DENIED)):
+            raise Uncovered(f"Kafka never denied {', '.join(open_to_all)}")
+    elif not kinds and not layout.replicated and (unseen := [name for code, name in REFUSALS.items() if code not in tally.codes]):
         raise Uncovered(f"no operation drew {', '.join(unseen)} from Kafka")
     print("Operations (without an error/all):", ", ".join(f"{api} {tally.succeeded[api]}/{count}" for api, count in tally.operations.most_common()))
     print("Intended differences:", ", ".join(f"{name} {count}" for name, count in tally.intended.most_common()))

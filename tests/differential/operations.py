@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import values
 from batches import FLAWS, RARE_FLAWS
 from layouts import Layout
-from protocol import QUIRKS, Message
+from protocol import LOCALHOST, QUIRKS, Message
 from values import INT_MAX, LONG_MAX
 
 T = TypeVar("T")
@@ -43,6 +43,8 @@ class Operation:
     quirk: str | None = None
     # A broker's id, the "leader" of the first partition named, the "coordinator" of the first group, that of "transactions", the active "controller", or a "standby".
     node: str = "1"
+    # The address that it comes from.
+    source: str = LOCALHOST
 
     @property
     def listener(self) -> str:
@@ -103,6 +105,9 @@ class Generator:
             "DescribeAcls": (1, self.acl),
             "CreateAcls": (1, lambda: {"Creations": self.some(self.acl)}),
             "DeleteAcls": (1, lambda: {"Filters": self.some(self.acl)}),
+            # access.py has a sequence of these two.
+            "DescribeClientQuotas": (0, lambda: {"Components": self.quota_entity(), "Strict": self.chance(0.3)}),
+            "AlterClientQuotas": (0, self.alter_client_quotas),
             "SaslHandshake": (1, lambda: {"Mechanism": self.pick("PLAIN", "")}),
             "StreamsGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger"}),
             "ShareGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
@@ -372,3 +377,18 @@ class Generator:
             "ResourceTypeFilter": kind, "ResourceNameFilter": self.pick(name, None), "PatternTypeFilter": pattern, "PrincipalFilter": None, "HostFilter": "*",
             "Operation": self.mostly(3, 0, 1), "PermissionType": self.mostly(3, 0, 2),
         }
+
+    def quota_entity(self) -> list[Message]:
+        """An entity, or a filter for it."""
+
+        def part(kind: str) -> Message:
+            name = self.mostly(self.pick(None, "127.0.9.9"), "")
+            return {"EntityType": kind, "EntityName": name, "Match": name, "MatchType": self.mostly(self.pick(1, 2) if name is None else 0, 0, 1, 3)}
+
+        return [part(kind) for kind in self.mostly(self.pick(["user"], ["client-id"], ["client-id", "user"], ["ip"]), [], ["user", "ip"], ["x"], [""])]
+
+    def alter_client_quotas(self) -> Message:
+        """The rates are too high to throttle anything."""
+        keys = self.distinct(lambda: self.mostly(self.pick("producer_byte_rate", "consumer_byte_rate", "connection_creation_rate"), "request_percentage", "x"))
+        changes = [{"Key": key, "Value": self.mostly(self.pick(1e9, 2e9), 0, -1, 1e9 + 0.5, 1e30), "Remove": self.chance(0.3)} for key in keys]
+        return {"Entries": [{"Entity": self.quota_entity(), "Ops": changes}], "ValidateOnly": self.chance(0.2)}

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from access import DENIALS
 from advertised import advertised
 from brokers import BrokerFailure
 from compare import Difference, differences
@@ -30,6 +31,8 @@ class Tally:
     intended: Counter[str] = field(default_factory=Counter)
     # Kafka's error codes.
     codes: set[int] = field(default_factory=set)
+    # The APIs that Kafka's authorizer denied.
+    denied: set[str] = field(default_factory=set)
     # The listener, API and version of each request.
     sent: set[tuple[str, str, int]] = field(default_factory=set)
 
@@ -94,6 +97,8 @@ class Pair:
             tally.operations[operation.api] += 1
             tally.succeeded[operation.api] += "Closed" not in theirs[0][0] and not any(error_codes(theirs[0][0]))
             tally.codes.update(error_codes(theirs[0][0]))
+            if DENIALS.intersection(error_codes(theirs[0][0])):
+                tally.denied.add(operation.api)
             tally.sent.add((operation.listener, operation.api, operation.version))
             if "Failure" in ours:
                 self.is_broken = True

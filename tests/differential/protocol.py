@@ -20,6 +20,7 @@ FORMATS = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", 
 FIXED = {name: struct.Struct(">" + code) for name, code in FORMATS.items()}
 QUIRKS = ["trailing bytes", "unknown tags", "null as -2", "null client id", "Latin-1 client id"]
 TIMEOUT_SECONDS = 60
+LOCALHOST = "127.0.0.1"
 
 
 @dataclass
@@ -172,9 +173,9 @@ class Reader:
 class Connection:
     """A connection to a broker on loopback. Raises ConnectionError when the broker closes it."""
 
-    def __init__(self, schemas: Schemas, port: int) -> None:
+    def __init__(self, schemas: Schemas, port: int, source: str = LOCALHOST) -> None:
         self.schemas = schemas
-        self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS)
+        self.socket = socket.create_connection((LOCALHOST, port), TIMEOUT_SECONDS, None if source == LOCALHOST else (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
         self.correlation = 0

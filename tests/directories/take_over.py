@@ -195,7 +195,7 @@ def hand_over(node: Node, release: tuple[int, ...]) -> None:
     expect("folders marked for deletion, and strays", node.folders("*-delete") + node.folders("*-stray"), [])
     if not node.on_zookeeper:
         warnings = [line for line in (node.work / "highwater.txt").read_text().splitlines() if "NOT ENFORCED" in line]
-        expect(f"the number of warnings in {warnings}", len(warnings), 2 + has_scram)
+        expect(f"the number of warnings in {warnings}", len(warnings), 1 + has_scram)
         expect("there is a snapshot", bool(node.folders(f"{METADATA}/*.checkpoint")), True)
     node.save("highwater")
 

@@ -21,6 +21,7 @@ MAINS = {
     "groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
     "transactions": "org.apache.kafka.tools.TransactionsCommand",
     "configs": "kafka.admin.ConfigCommand",
+    "acls": "org.apache.kafka.tools.AclCommand",
     "quorum": "org.apache.kafka.tools.MetadataQuorumCommand",
     "features": "org.apache.kafka.tools.FeatureCommand",
     "elect": "org.apache.kafka.tools.LeaderElectionCommand",
@@ -100,6 +101,7 @@ def node(tools: Tools, home: Path, is_kafka: bool) -> Iterator[Node]:
         "offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1\nlog.cleaner.enable=false\nbroker.session.timeout.ms=120000\n"
         "transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\ntransaction.state.log.num.partitions=1\n"
         "offsets.retention.check.interval.ms=3600000\n"
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n"
         # Without verification, a transaction can be made to hang.
         "transaction.partition.verification.enable=false\n"
     )

@@ -50,6 +50,23 @@ configs --alter --broker-defaults --add-config log.retention.ms=700000000 --boot
 ! configs --describe --entity-type topics --entity-default
 ! configs --describe --topic t --broker 1
 ! configs --alter --topic t
+configs --alter --user SIDE --add-config producer_byte_rate=20000000
+configs --alter --entity-type users --entity-default --entity-type clients --entity-name SIDE --add-config consumer_byte_rate=1024
+configs --alter --user SIDE --client SIDE --add-config consumer_byte_rate=1024
+configs --alter --ip 127.0.9.9 --add-config connection_creation_rate=10
+! configs --alter --client SIDE --add-config producer_byte_rate=0.5
+! configs --alter --client SIDE --delete-config producer_byte_rate
+configs --describe --user-defaults --client app
+configs --describe --entity-type users --entity-name app --entity-type clients
+acls --add --allow-principal User:SIDE --producer --idempotent --topic SIDE --transactional-id SIDE
+acls --add --allow-principal User:SIDE --consumer --topic SIDE --group SIDE --resource-pattern-type prefixed
+acls --add --deny-principal User:SIDE --deny-host 127.0.9.9 --operation DescribeConfigs --cluster --bootstrap-controller CONTROLLER
+acls --add --allow-principal User:app --topic app --resource-pattern-type prefixed
+acls --list --topic apple --resource-pattern-type match
+acls --list --principal User:app
+acls --remove --force --topic SIDE --resource-pattern-type any
+! acls --add --allow-principal User:a --topic t --resource-pattern-type match
+! acls --add --allow-principal User:a --consumer --topic t
 consume --topic t --from-beginning --max-messages 4 ALL
 consume --topic t --partition 0 --offset 1 --max-messages 2 --formatter-property print.delivery=true --formatter-property print.timestamp=true
 consume --topic t --partition 0 --offset EARLIEST --max-messages 2 --formatter-property print.value=false
@@ -166,6 +183,8 @@ def comparable(words: list[str], text: str) -> list[str]:
         lines = [line.replace('"', "") for line in lines]
     if "--topic-id" in words:
         lines = [line.replace("N/A", "") for line in lines]
+    if words[0] == "acls":
+        lines = sorted(line.lstrip(" ") for line in lines)
     if words[0] == "features":
         # It grows with the metadata log.
         lines = [re.sub(r"Epoch: \d+", "Epoch: N", line) for line in lines]
@@ -202,6 +221,9 @@ class Sample:
         until(f"the topic {topic}", lambda: self.ours(f"topics --list --topic {topic}") != "")
 
     def prepare(self) -> None:
+        self.ours("acls --add --allow-principal User:app --topic app --resource-pattern-type prefixed")
+        for entity in ("--user-defaults --client app", "--user app --client-defaults"):
+            self.ours(f"configs --alter {entity} --add-config producer_byte_rate=20000000")
         self.create("t")
         self.create("wide", "--partitions 5 --config retention.ms=5000000")
         properties = " ".join(f"--reader-property {pair}" for pair in HEADERS.split())

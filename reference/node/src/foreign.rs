@@ -19,9 +19,7 @@ const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const BOOTSTRAP_SIZE_MAX: u64 = 1 << 20;
 
 /// Each kind that an operator may rely on, with its name and what happens instead.
-const UNENFORCED: [(KeptKind, &str, &str); 4] = [
-    (KeptKind::Acl, "ACLs", "every client may do everything"),
-    (KeptKind::ClientQuota, "client quotas", "no client is throttled"),
+const UNENFORCED: [(KeptKind, &str, &str); 2] = [
     (KeptKind::ScramCredential, "SCRAM credentials", "no client is authenticated"),
     (KeptKind::DelegationToken, "delegation tokens", "no client is authenticated"),
 ];

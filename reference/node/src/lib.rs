@@ -95,6 +95,7 @@ mod fetching;
 mod follow;
 mod foreign;
 mod invalid;
+mod kept;
 mod lead;
 mod lifecycle;
 pub mod message;

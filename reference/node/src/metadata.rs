@@ -29,6 +29,8 @@ pub(crate) struct Metadata<D: Disk> {
     pub(crate) quorum: QuorumLog<D>,
     pub(crate) image: Image,
     pub(crate) kept: KeptRecords,
+    /// The offset since which `kept` has not changed.
+    pub(crate) kept_version: Offset,
     /// The kinds of kept records that the operator was warned of.
     pub(crate) reported: BTreeSet<KeptKind>,
     pub(crate) applied: Offset,
@@ -48,6 +50,7 @@ impl<D: Disk> Metadata<D> {
             quorum,
             image: Image::default(),
             kept: KeptRecords::default(),
+            kept_version: 0,
             reported: BTreeSet::new(),
             applied: 0,
             applied_epoch: NO_EPOCH,
@@ -59,6 +62,7 @@ impl<D: Disk> Metadata<D> {
 
     /// Replaces the applied state with a snapshot's image.
     pub(crate) fn load(&mut self, snapshot: SnapshotId, Loaded { image, kept, contained }: Loaded) {
+        self.kept_version = snapshot.end;
         (self.image, self.kept) = (image, kept);
         self.applied = snapshot.end;
         self.applied_epoch = snapshot.epoch;
@@ -160,6 +164,11 @@ impl<D: Disk> Node<D> {
             let batch = batch.map_err(|error| Fatal(error.to_string()))?;
             let header = batch.header();
             let records = decode(&batch, &mut self.metadata.kept)?;
+            if usize::try_from(header.count) != Ok(records.len())
+                || records.iter().any(|record| matches!(record, MetadataRecord::EndTransaction(_)))
+            {
+                self.metadata.kept_version = header.end_offset();
+            }
             let is_active = self.control.as_ref().is_some_and(|control| control.core.is_active());
             for record in &records {
                 if is_active

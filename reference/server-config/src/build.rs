@@ -67,6 +67,9 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let flaw = values.some_text("highwater.flaw").map(str::to_owned);
     let groups = groups(&mut values);
     let consumer_groups = ConsumerGroups::read(&mut values);
+    let authorizer = super::authorizer::read(&mut values, zookeeper.is_some());
+    let windows = values.count::<u64>("quota.window.num").max(2) - 1;
+    let quota_window = Duration::from_secs(windows * values.count::<u64>("quota.window.size.seconds"));
     let add_partitions_retry_backoff = (
         values.milliseconds("add.partitions.to.txn.retry.backoff.ms", 1),
         values.milliseconds("add.partitions.to.txn.retry.backoff.max.ms", 0),
@@ -101,6 +104,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         transactions,
         flaw,
         consumer_groups,
+        authorizer,
+        quota_window,
         controlled_shutdown,
         warnings,
         node,

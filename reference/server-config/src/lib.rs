@@ -14,7 +14,7 @@
 //! - Defaults are Kafka's, with one exception: a listener without a host is bound to loopback.
 //! - Apart from loopback, the server only listens on addresses that the file names.
 //! - Loading only reads files and variables that the configuration names, and resolves no host names.
-//! - Listeners that require TLS or SASL are rejected, and so is an authorizer.
+//! - Listeners that require TLS or SASL are rejected.
 //!
 //! # Differences from Kafka
 //! - The default, `listeners=PLAINTEXT://:9092`, binds all addresses in Kafka. Here it binds loopback and
@@ -37,6 +37,7 @@
 //! - SASL and TLS. Per-listener settings (`listener.name.NAME.KEY`). Configuration providers other than
 //!   Kafka's own three.
 
+mod authorizer;
 mod bootstrap;
 mod build;
 mod consumer_groups;
@@ -55,6 +56,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use authorizer::AuthorizerConfig;
 pub use bootstrap::Bootstrap;
 pub use consumer_groups::ConsumerGroups;
 use highwater_coordination::ServiceConfig;
@@ -112,6 +114,10 @@ pub struct ServerConfig {
     pub flaw: Option<String>,
     /// Consumer groups.
     pub consumer_groups: ConsumerGroups,
+    /// The authorizer, if `authorizer.class.name` is set.
+    pub authorizer: Option<AuthorizerConfig>,
+    /// For how long a client can save up its quota: all but one of `quota.window.num` windows, and at least one.
+    pub quota_window: Duration,
     /// `controlled.shutdown.enable`: whether a broker that stops moves its leaderships first.
     pub controlled_shutdown: bool,
     /// Warnings about keys that have no effect, are unknown, or are set twice. Sorted by line.

@@ -7,7 +7,7 @@ use highwater_settings::{Findings, Place, shown};
 
 use super::providers::Providers;
 use super::table::{self, Kind, Support, elements};
-use super::zookeeper;
+use super::{authorizer, zookeeper};
 
 /// The settings, validated key by key, and the errors found so far.
 ///
@@ -41,6 +41,7 @@ impl Values {
                     values.warn(place, &name, format!("has no effect: {reason}"))
                 }
                 None if !name.starts_with(super::hosted::PREFIX)
+                    && !authorizer::KEYS.contains(&name.as_str())
                     && !zookeeper::KEYS.contains(&name.as_str()) =>
                 {
                     values.take_unknown(place, &name)
@@ -63,7 +64,7 @@ impl Values {
             self.hosted.push((place, key.to_owned(), value.to_owned()));
             return;
         }
-        if let Some(key) = zookeeper::KEYS.iter().find(|key| **key == name) {
+        if let Some(key) = zookeeper::KEYS.iter().chain(authorizer::KEYS).find(|key| **key == name) {
             self.set.insert(key, (value.to_owned(), place));
             return;
         }

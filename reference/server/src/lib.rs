@@ -11,6 +11,9 @@
 //! | [`runtime`] | the node's task, and the handle through which everything else reaches it |
 //! | connection | sockets, frames, limits |
 //! | [`api`] | handles requests, one module per API |
+//! | principal, authorizer | who a client is, and what the ACLs allow it |
+//! | quotas | throttles producers and consumers |
+//! | kept | caches and changes the records of ACLs and quotas |
 //! | coordinator | runs a coordinator's core: follows leadership, loads, appends |
 //! | group | group coordinators, backed by `__consumer_offsets` |
 //! | transaction | transaction coordinators, backed by `__transaction_state` |
@@ -27,10 +30,11 @@
 //! | server | wires the parts together, and starts and stops them |
 //!
 //! # Not implemented
-//! - TLS and SASL, quotas.
+//! - TLS and SASL.
 //! - Kafka closes its listeners first on shutdown. Here they serve until the node has stopped.
 
 pub mod api;
+mod authorizer;
 mod block_on;
 mod connection;
 mod controllers;
@@ -38,9 +42,12 @@ mod coordinator;
 mod directories;
 mod flaws;
 mod group;
+mod kept;
 mod metrics;
 mod pattern;
 mod peer;
+mod principal;
+mod quotas;
 mod reconfigure;
 pub mod runtime;
 mod server;

@@ -1,7 +1,10 @@
-//! `configs`: modelled on Kafka's `ConfigCommand`, for topics, brokers, their loggers, groups and client metrics.
+//! `configs`: modelled on Kafka's `ConfigCommand`, for topics, brokers, their loggers, groups, client metrics and quotas.
 //!
 //! `--describe` prints the keys that were set, and `--all` adds the defaults. `--alter` sets and deletes
 //! individual keys (KIP-339).
+
+mod names;
+mod quotas;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,15 +19,28 @@ use crate::options::LikeKafka;
 use crate::print::Printable;
 use crate::settings::Settings;
 use crate::topics::{check, warn_if_kafka_refuses};
-use crate::{ExitKind, ToolError, unsupported};
+use crate::{ExitKind, ToolError};
+use names::EntityNames;
 
-const SHORT_FORMS: [&str; 6] =
-    ["topic", "broker", "broker_defaults", "broker_logger", "group", "client_metrics"];
+const SHORT_FORMS: [&str; 12] = [
+    "topic",
+    "broker",
+    "broker_defaults",
+    "broker_logger",
+    "group",
+    "client_metrics",
+    "user",
+    "user_defaults",
+    "client",
+    "client_defaults",
+    "ip",
+    "ip_defaults",
+];
 
 /// The arguments of `configs`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["alter", "describe"])))]
-#[command(group(clap::ArgGroup::new("entity").required(true).multiple(false).args(["entity_type", "topic", "broker", "broker_defaults", "broker_logger", "group", "client_metrics"])))]
+#[command(group(clap::ArgGroup::new("entity").required(true).multiple(true).arg("entity_type").args(SHORT_FORMS)))]
 #[command(like_kafka("configs"))]
 pub struct ConfigsArgs {
     #[command(flatten)]
@@ -38,15 +54,11 @@ pub struct ConfigsArgs {
     /// With --describe: include defaults
     #[arg(long, requires = "describe")]
     all: bool,
-    /// The type of entity: topics, brokers, broker-loggers, groups or client-metrics
-    #[arg(long, value_name = "TYPE", value_parser = entity_type)]
-    entity_type: Option<Entity>,
-    /// The entity's name, or a broker's id
-    #[arg(long, value_name = "NAME", conflicts_with_all = SHORT_FORMS)]
-    entity_name: Option<String>,
-    /// The cluster-wide broker defaults
-    #[arg(long, conflicts_with_all = SHORT_FORMS, conflicts_with = "entity_name")]
-    entity_default: bool,
+    /// The type of entity: topics, brokers, broker-loggers, groups, client-metrics, ips, users or clients; the last two may be combined
+    #[arg(long, value_name = "TYPE", value_parser = entity_type, conflicts_with_all = SHORT_FORMS)]
+    entity_type: Vec<Entity>,
+    #[command(flatten)]
+    names: EntityNames,
     /// This topic: short for --entity-type topics --entity-name
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
@@ -65,6 +77,24 @@ pub struct ConfigsArgs {
     /// This subscription: short for --entity-type client-metrics --entity-name
     #[arg(long, value_name = "NAME")]
     client_metrics: Option<String>,
+    /// This user: short for --entity-type users --entity-name
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    user: Option<String>,
+    /// The defaults for users: short for --entity-type users --entity-default
+    #[arg(long)]
+    user_defaults: bool,
+    /// This client id: short for --entity-type clients --entity-name
+    #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    client: Option<String>,
+    /// The defaults for clients: short for --entity-type clients --entity-default
+    #[arg(long)]
+    client_defaults: bool,
+    /// This address: short for --entity-type ips --entity-name
+    #[arg(long, value_name = "ADDRESS", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    ip: Option<String>,
+    /// The defaults for ips: short for --entity-type ips --entity-default
+    #[arg(long)]
+    ip_defaults: bool,
     /// Keys to set, as KEY=VALUE,KEY=[VALUE,VALUE]
     #[arg(long, value_name = "LIST", conflicts_with = "describe")]
     add_config: Option<String>,
@@ -103,6 +133,13 @@ const BROKERS: Entity = Entity { plural: "brokers", kind: ResourceKind::Broker a
 const LOGGERS: Entity = Entity { plural: "broker-loggers", kind: BROKER_LOGGER, source: 6 };
 const METRICS: Entity = Entity { plural: "client-metrics", kind: 16, source: 7 };
 const GROUPS: Entity = Entity { plural: "groups", kind: ResourceKind::Group as i8, source: 8 };
+// These have quotas, and are no resources.
+const USERS: Entity = Entity { plural: "users", kind: 0, source: 0 };
+const CLIENTS: Entity = Entity { plural: "clients", kind: 0, source: 0 };
+const IPS: Entity = Entity { plural: "ips", kind: 0, source: 0 };
+
+/// An entity's type and name. `None` means all entities, and an empty name means the defaults.
+type Named = (Entity, Option<String>);
 
 /// The config source of the defaults for all brokers.
 const ALL_BROKERS_SOURCE: i8 = 3;
@@ -114,8 +151,7 @@ impl Entity {
 }
 
 fn entity_type(text: &str) -> Result<Entity, String> {
-    unsupported::check("configs", &format!("--entity-type {text}")).map_err(|error| error.to_string())?;
-    let all = [TOPICS, BROKERS, LOGGERS, GROUPS, METRICS];
+    let all = [TOPICS, BROKERS, LOGGERS, GROUPS, METRICS, USERS, CLIENTS, IPS];
     let expected = || format!("expected one of {}", all.map(|entity| entity.plural).join(", "));
     all.into_iter().find(|entity| entity.plural == text).ok_or_else(expected)
 }
@@ -126,7 +162,8 @@ fn entity_type(text: &str) -> Result<Entity, String> {
 /// If the operation fails.
 pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let (out, err) = (&mut Printable(out), &mut Printable(err));
-    let (entity, name) = args.entity()?;
+    let entities = args.entities()?;
+    let (entity, name) = args.checked(entities[0].clone())?;
     let changes = if args.alter { args.changes()? } else { Vec::new() };
     for change in &changes {
         if let (TOPICS, Some(value)) = (entity, &change.value) {
@@ -136,7 +173,9 @@ pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
     block_on(async {
         let admin = args.place.admin(err).await?;
         if args.alter {
-            alter(entity, name, changes, &admin, out).await
+            alter(&entities, changes, &admin, out).await
+        } else if quotas::entity_type(entity).is_some() {
+            quotas::describe(&entities, &admin, out).await
         } else {
             describe(args, entity, name, &admin, out).await
         }
@@ -145,23 +184,42 @@ pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
 }
 
 impl ConfigsArgs {
-    /// The entity's type and name. `None` means all entities, and an empty name means the cluster-wide broker
-    /// defaults.
-    fn entity(&self) -> Result<(Entity, Option<String>), ToolError> {
+    /// One entity, or a user and a client.
+    fn entities(&self) -> Result<Vec<Named>, ToolError> {
         let named = [
             (TOPICS, &self.topic),
             (BROKERS, &self.broker),
             (LOGGERS, &self.broker_logger),
             (GROUPS, &self.group),
             (METRICS, &self.client_metrics),
-            (self.entity_type.unwrap_or(BROKERS), &self.entity_name),
+            (CLIENTS, &self.client),
+            (USERS, &self.user),
+            (IPS, &self.ip),
         ];
-        let (entity, name) =
-            named.into_iter().find(|(_, name)| name.is_some()).unwrap_or(named[named.len() - 1]);
-        let name = name.clone().or((self.entity_default || self.broker_defaults).then(String::new));
+        let defaults = [
+            (BROKERS, self.broker_defaults),
+            (CLIENTS, self.client_defaults),
+            (USERS, self.user_defaults),
+            (IPS, self.ip_defaults),
+        ];
+        let mut names = self.names.0.iter().cloned();
+        let mut all: Vec<Named> = self.entity_type.iter().map(|entity| (*entity, names.next())).collect();
+        all.extend(named.into_iter().filter(|(_, name)| name.is_some()).map(|(it, name)| (it, name.clone())));
+        all.extend(
+            defaults.into_iter().filter(|(_, is_given)| *is_given).map(|(it, _)| (it, Some(String::new()))),
+        );
+        let wrong = match all[..] {
+            _ if names.next().is_some() => "each --entity-name and --entity-default needs an --entity-type",
+            [_] | [(USERS, _), (CLIENTS, _)] | [(CLIENTS, _), (USERS, _)] => return Ok(all),
+            _ => "give one entity, or a user and a client",
+        };
+        Err(ToolError::Usage(wrong.to_owned()))
+    }
+
+    fn checked(&self, (entity, name): Named) -> Result<Named, ToolError> {
         let plural = entity.plural;
         let wrong = match (entity, name.as_deref()) {
-            (BROKERS, Some("")) => return Ok((entity, name)),
+            (BROKERS | USERS | CLIENTS | IPS, Some("")) => return Ok((entity, name)),
             (_, Some("")) => format!("{plural} have no default entity; give --entity-name"),
             (BROKERS | LOGGERS, Some(id)) if id.parse::<i32>().is_err() => {
                 format!("The entity name for {plural} must be a valid integer broker id, but it is: {id}")
@@ -231,19 +289,22 @@ fn split(list: &str) -> Vec<String> {
 }
 
 async fn alter(
-    entity: Entity,
-    name: Option<String>,
+    entities: &[Named],
     configs: Vec<AlterableConfig>,
     admin: &Admin,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
-    let Some(name) = name else {
+    let ([(entity, Some(name))] | [(entity, Some(name)), (_, Some(_))]) = entities else {
         return Err(ToolError::Usage("--alter needs --entity-name, or --entity-default".to_owned()));
     };
-    let resource =
-        AlterConfigsResource { resource_type: entity.kind, resource_name: name.as_str().into(), configs };
-    for result in admin.alter_resource(resource).await? {
-        check(result.error_code, result.error_message.as_ref(), &name)?;
+    if quotas::entity_type(*entity).is_some() {
+        quotas::alter(entities, configs, admin).await?;
+    } else {
+        let resource =
+            AlterConfigsResource { resource_type: entity.kind, resource_name: name.as_str().into(), configs };
+        for result in admin.alter_resource(resource).await? {
+            check(result.error_code, result.error_message.as_ref(), name)?;
+        }
     }
     match name.is_empty() {
         true => writeln!(out, "Completed updating default config for {} in the cluster.", entity.plural)?,

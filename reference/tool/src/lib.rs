@@ -18,6 +18,7 @@
 //! | [`features`] | `kafka-features.sh` | describes and changes feature levels |
 //! | [`elect`] | `kafka-leader-election.sh` | elects preferred or unclean leaders |
 //! | [`reassign`] | `kafka-reassign-partitions.sh` | moves partitions, drains brokers |
+//! | [`acls`] | `kafka-acls.sh` | adds, removes and lists ACLs |
 //! | [`configs`] | `kafka-configs.sh` | describes and changes configuration |
 //!
 //! # Invariants
@@ -30,6 +31,7 @@
 //! - Names and errors from outside are printed as text. Each `run` wraps its streams in `print::Printable`, which
 //!   escapes whatever is formatted. Record data goes through `write_all`, and stays raw.
 
+pub mod acls;
 pub mod configs;
 pub mod consume;
 pub mod dump_log;

@@ -24,9 +24,6 @@ const fn entry(tool: &'static str, names: &'static [&'static str], reason: &'sta
 /// What ends the tool with a usage error.
 #[rustfmt::skip]
 pub(crate) const REFUSED: &[Entry] = &[
-    entry("configs", &["--user", "--user-defaults", "--client", "--client-defaults", "--ip", "--ip-defaults",
-        "--entity-type users", "--entity-type clients", "--entity-type ips"],
-        "there are no quotas and no SCRAM credentials"),
     entry("consume", &["--formatter ShareGroupMessageFormatter", "--formatter ShareGroupStateMessageFormatter"],
         "there are no share groups"),
     entry("reassign", &["--replica-alter-log-dirs-throttle", "--timeout"], "replicas cannot move between log directories"),

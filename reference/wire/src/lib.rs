@@ -23,6 +23,7 @@
 //! - Unknown tagged fields are skipped and not preserved.
 //! - A repeated tag is not rejected. The last one wins.
 
+pub mod acl;
 pub mod api;
 pub mod codec;
 mod compat;

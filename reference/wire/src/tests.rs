@@ -32,6 +32,12 @@ macro_rules! sample_numbers {
 
 sample_numbers!(i8 i16 u16 i32 u32 i64);
 
+impl Sample for f64 {
+    fn sample(form: Form, rng: &mut Rng) -> Self {
+        Self::from(i32::sample(form, rng)) / 8.0
+    }
+}
+
 impl Sample for bool {
     fn sample(_: Form, rng: &mut Rng) -> Self {
         rng.below(2) == 1

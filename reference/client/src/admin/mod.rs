@@ -8,6 +8,7 @@
 //! | file | calls |
 //! |---|---|
 //! | here | topics, partitions, elections, the cluster |
+//! | `acls`, `quotas` | ACLs and client quotas |
 //! | `configs` | configuration |
 //! | `groups` | groups and their offsets |
 //! | `consumer_groups` | describing the groups of KIP-848 |
@@ -17,11 +18,13 @@
 //!
 //! [`ClusterConfig::api_timeout`]: crate::ClusterConfig::api_timeout
 
+mod acls;
 mod configs;
 mod consumer_groups;
 mod groups;
 mod offsets;
 mod quorum;
+mod quotas;
 mod transactions;
 
 use std::time::Duration;

@@ -97,7 +97,7 @@ fn records_without_effect_here_are_reported_and_outlive_snapshots() {
         cluster.restart(1).expect("it starts");
         cluster.settle();
         cluster.shut_down(1, MINUTE);
-        assert_eq!(cluster.reports.iter().filter(|(_, report)| report.contains("NOT ENFORCED")).count(), 4);
+        assert_eq!(cluster.reports.iter().filter(|(_, report)| report.contains("NOT ENFORCED")).count(), 2);
         let latest = snapshot::latest(&disk, METADATA).expect("listed").expect("a snapshot");
         let mut found = Vec::new();
         let reader = SnapshotReader::open(&disk, METADATA, latest).expect("opened").expect("there");

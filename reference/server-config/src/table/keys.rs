@@ -12,7 +12,7 @@ const SHARE_GROUPS: &str = "share groups are not supported";
 const STREAMS_GROUPS: &str = "streams groups are not supported";
 const TIERED: &str = "tiered storage is not supported";
 const CLEANER: &str = "the cleaner runs in the node's task, with buffers of a fixed size";
-const QUOTAS: &str = "quotas are not supported";
+const QUOTAS: &str = "this kind of quota is not supported";
 const NO_WINDOWS: &str = "replication throttles pace each fetch, without windows";
 const THREADS: &str = "the node runs as one task on the num.network.threads pool";
 const PURGATORY: &str = "completed requests are purged immediately";
@@ -43,8 +43,6 @@ const LEADER_READS: &str = "consumers are never redirected to a follower";
 
 // Advice for keys that only accept their default.
 const NO_PLUGINS: &str = "Remove it: Java classes cannot be loaded.";
-const NO_AUTHORIZER: &str =
-    "Remove it: access control is not supported; bind to loopback or a private network.";
 const NO_TIERED: &str = "Remove it: tiered storage is not supported.";
 const NO_CORDONS: &str = "Remove it: every log directory accepts new replicas.";
 
@@ -57,7 +55,7 @@ pub(super) const KEYS: &[Key] = &[
     class("alter.config.policy.class.name").only_default(NO_PLUGINS),
     int("alter.log.dirs.replication.quota.window.num").or("11").from(1).ignored(QUOTAS),
     int("alter.log.dirs.replication.quota.window.size.seconds").or("1").from(1).ignored(QUOTAS),
-    text("authorizer.class.name").or(EMPTY).only_default(NO_AUTHORIZER),
+    text("authorizer.class.name").or(EMPTY),
     boolean("auto.create.topics.enable").or("true"),
     boolean("auto.leader.rebalance.enable").or("true"),
     int("background.threads").or("10").from(1).ignored(THREADS).dynamic(),
@@ -261,8 +259,8 @@ pub(super) const KEYS: &[Key] = &[
     int("producer.purgatory.purge.interval.requests").or("1000").ignored(PURGATORY),
     long("queued.max.request.bytes").or("-1"),
     int("queued.max.requests").or("500").from(1),
-    int("quota.window.num").or("11").from(1).ignored(QUOTAS),
-    int("quota.window.size.seconds").or("1").from(1).ignored(QUOTAS),
+    int("quota.window.num").or("11").from(1),
+    int("quota.window.size.seconds").or("1").from(1),
     int("remote.fetch.max.wait.ms").or("500").from(1).ignored(TIERED).dynamic(),
     long("remote.list.offsets.request.timeout.ms").or("30000").from(1).ignored(TIERED).dynamic(),
     long("remote.log.index.file.cache.total.size.bytes").or("1073741824").from(1).ignored(TIERED).dynamic(),

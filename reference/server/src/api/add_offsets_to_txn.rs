@@ -5,7 +5,7 @@ use highwater_core::group::partition_of;
 use highwater_core::transaction::TransactionRequest;
 use highwater_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use super::{Call, Handled, ResponseAction};
+use super::{Call, Handled, ResponseAction, ready};
 use crate::runtime::OFFSETS_TOPIC;
 use crate::transaction::{self, error_code};
 
@@ -14,6 +14,14 @@ const PRODUCER_FENCED_SINCE: i16 = 2;
 
 /// Hands the request to the transaction's coordinator.
 pub(super) async fn begin(call: Call<'_>, request: AddOffsetsToTxnRequest) -> Handled<ResponseAction> {
+    if let Err(error) = call
+        .access
+        .transactional_id(&request.transactional_id)
+        .and_then(|()| call.access.group(&request.group_id))
+    {
+        let response = AddOffsetsToTxnResponse { error_code: error.0, ..Default::default() };
+        return ready::<AddOffsetsToTxnRequest>(call.header, &response);
+    }
     let (context, knows_fenced) = (call.context, call.header.version >= PRODUCER_FENCED_SINCE);
     // The topic may not exist until the producer looks for the group's coordinator.
     let planned = || partition_of(&request.group_id, context.config.groups.topic_partitions);

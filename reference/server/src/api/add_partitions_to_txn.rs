@@ -11,6 +11,7 @@ use highwater_wire::messages::add_partitions_to_txn::response::AddPartitionsToTx
 use highwater_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
 use super::{Call, Handled, ResponseAction, budget};
+use crate::authorizer::Access;
 use crate::transaction::partitions::{self, Adding, OF_BROKERS_SINCE, Results};
 
 /// Hands each transaction to its coordinator.
@@ -31,12 +32,18 @@ pub(super) async fn begin(call: Call<'_>, request: AddPartitionsToTxnRequest) ->
     budget::partitions(call.header.api, topics.map(|topic| (topic.name.len(), topic.partitions.len())))?;
     budget::repeats(call.header.api, transactions.iter().map(|transaction| &transaction.transactional_id))?;
     let named: Vec<Partitions> = transactions.iter().map(partitions::named).collect();
+    let access = call.access.clone();
     let checked = call.context.node.look(move |node| {
-        named.into_iter().map(|partitions| check(node.image(), partitions, is_client)).collect::<Vec<_>>()
+        named
+            .into_iter()
+            .map(|partitions| check(node.image(), partitions, is_client, &access))
+            .collect::<Vec<_>>()
     });
     let mut pending = Vec::new();
     for (transaction, checked) in transactions.into_iter().zip(checked.await?) {
         let id = transaction.transactional_id.clone();
+        let denial = |error| partitions::results(&partitions::named(&transaction), |_| error);
+        let checked = call.access.transactional_id(&id).map_err(denial).and(checked);
         let adding = match checked {
             Ok(named) => partitions::begin(call.context, transaction, named, version).await?,
             Err(results) => Adding::Known(results),
@@ -59,11 +66,14 @@ pub(super) async fn begin(call: Call<'_>, request: AddPartitionsToTxnRequest) ->
     })
 }
 
-/// Refuses all partitions if one does not exist, or if a client names an internal one.
-fn check(image: &Image, named: Partitions, is_client: bool) -> Result<Partitions, Results> {
+/// Refuses all partitions if one does not exist or is denied, or if a client names an internal one.
+fn check(image: &Image, named: Partitions, is_client: bool, access: &Access) -> Result<Partitions, Results> {
     let error = |(topic, index): &(Arc<str>, i32)| {
         if is_client && INTERNAL_TOPICS.contains(&&**topic) {
             return Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        }
+        if let Err(error) = access.topic(topic) {
+            return Some(error);
         }
         let found = image.topic_id(topic).and_then(|id| image.partition(id, *index));
         found.is_none().then_some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)

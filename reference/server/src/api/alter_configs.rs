@@ -118,6 +118,7 @@ async fn alter(
         .map(|(name, wanted)| {
             once(&name)?;
             bound.clone()?;
+            call.access.config(name.0, &name.1)?;
             let (resource, changes) = wanted?;
             match &resource {
                 _ if resource.group_id().is_some() => {

@@ -10,29 +10,6 @@ use highwater_wire::{ErrorCode, Str};
 /// The maximum length of a topic name.
 const NAME_MAX: usize = 249;
 
-/// The value for authorised operations that were not requested.
-pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
-
-/// The operations allowed on a topic, as a bit set of Kafka's codes: READ, WRITE, CREATE, DELETE, ALTER,
-/// DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS. There is no access control, so everything is allowed.
-pub(super) const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
-
-/// The operations allowed on the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS,
-/// ALTER_CONFIGS, IDEMPOTENT_WRITE.
-pub(super) const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
-
-/// The operations allowed on a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
-pub(super) const GROUP_OPERATIONS: i32 = bits(&[3, 6, 8, 10, 11]);
-
-const fn bits(numbers: &[u32]) -> i32 {
-    let (mut bits, mut at) = (0, 0);
-    while at < numbers.len() {
-        bits |= 1 << numbers[at];
-        at += 1;
-    }
-    bits
-}
-
 /// A broker's address for the clients of a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address {

@@ -1,6 +1,7 @@
 //! ConsumerGroupDescribe (KIP-848, KIP-1099).
 
 use highwater_core::group::{DescribedConsumer, DescribedConsumerGroup, Request, Response, assign};
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::consumer_group_describe::response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
@@ -8,7 +9,8 @@ use highwater_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescri
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{ask, consumer_groups_disabled, other, text};
-use super::{Call, Handled, ResponseAction, budget, cluster};
+use super::{Call, Handled, ResponseAction, budget};
+use crate::authorizer::Access;
 
 /// Sends the request to each group's coordinator.
 pub(super) async fn begin(call: Call<'_>, request: ConsumerGroupDescribeRequest) -> Handled<ResponseAction> {
@@ -19,10 +21,12 @@ pub(super) async fn begin(call: Call<'_>, request: ConsumerGroupDescribeRequest)
     for id in &request.group_ids {
         replies.push(match disabled {
             Some(_) => Err(ErrorCode::UNSUPPORTED_VERSION),
+            None if call.access.group(id).is_err() => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
             None if id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
             None => Ok(ask(call.context, id, Request::ConsumerGroupDescribe(id.to_string())).await),
         });
     }
+    let access = call.access.clone();
     call.defer::<ConsumerGroupDescribeRequest>(async move {
         let refused =
             |error_code, error_message| DescribedGroup { error_code, error_message, ..Default::default() };
@@ -31,8 +35,13 @@ pub(super) async fn begin(call: Call<'_>, request: ConsumerGroupDescribeRequest)
             let group = match reply {
                 Err(error) => refused(error.0, disabled.clone()),
                 Ok(reply) => match reply.get().await? {
+                    Response::ConsumerGroupDescribe(group) if !may_describe_topics(&access, &group) => {
+                        let message = "the group reads a topic that the client may not describe";
+                        refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED.0, Some(message.into()))
+                    }
                     Response::ConsumerGroupDescribe(group) => {
-                        present(group, request.include_authorized_operations)
+                        let is_requested = request.include_authorized_operations;
+                        present(group, access.operations(is_requested, ResourceType::Group, &group_id))
                     }
                     Response::Refused(refusal) => refused(refusal.error.code(), text(refusal.message)),
                     _ => return other(),
@@ -44,14 +53,20 @@ pub(super) async fn begin(call: Call<'_>, request: ConsumerGroupDescribeRequest)
     })
 }
 
-fn present(group: DescribedConsumerGroup, operations: bool) -> DescribedGroup {
+fn may_describe_topics(access: &Access, group: &DescribedConsumerGroup) -> bool {
+    let mut topics =
+        group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target_assignment));
+    topics.all(|(_, of)| access.topic(&of.topic).is_ok())
+}
+
+fn present(group: DescribedConsumerGroup, authorized_operations: i32) -> DescribedGroup {
     DescribedGroup {
         group_state: Str::from_static(group.group_state),
         group_epoch: group.group_epoch,
         assignment_epoch: group.assignment_epoch,
         assignor_name: Str::from_static(group.assignor_name),
         members: group.members.into_iter().map(member).collect(),
-        authorized_operations: if operations { cluster::GROUP_OPERATIONS } else { i32::MIN },
+        authorized_operations,
         ..Default::default()
     }
 }

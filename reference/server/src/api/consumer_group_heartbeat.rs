@@ -23,6 +23,14 @@ pub(super) async fn begin(call: Call<'_>, request: ConsumerGroupHeartbeatRequest
     let partitions = request.topic_partitions.iter().flatten().map(|topic| (0, topic.partitions.len()));
     let names = request.subscribed_topic_names.iter().flatten().map(|name| (name.len(), 1));
     budget::partitions(call.header.api, partitions.chain(names))?;
+    let mut subscribed = request.subscribed_topic_names.iter().flatten();
+    if let Err(error) = call
+        .access
+        .group(&request.group_id)
+        .and_then(|()| subscribed.try_for_each(|name| call.access.topic(name)))
+    {
+        return respond(ConsumerGroupHeartbeatResponse { error_code: error.0, ..Default::default() });
+    }
     let (heartbeat, coordinators) = (to_heartbeat(&call, &request), &call.context.state.coordinators);
     if let Err(refusal) = heartbeat.check(&coordinators.image().config) {
         return respond(refused(refusal));
@@ -58,6 +66,7 @@ fn to_heartbeat(call: &Call<'_>, request: &ConsumerGroupHeartbeatRequest) -> Con
     heartbeat.owned = request.topic_partitions.as_deref().map(partitions);
     heartbeat.client_id = owned(&call.header.client).unwrap_or_default();
     heartbeat.client_host = client_host(call.client);
+    heartbeat.filter = call.access.topic_filter(call.context);
     // A program that calls `api::answer` itself counts as one connection.
     heartbeat.connection = CONNECTION.try_with(|number| *number).unwrap_or_default();
     heartbeat

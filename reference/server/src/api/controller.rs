@@ -9,9 +9,10 @@ use highwater_core::controller::{Controller, ControllerError, ControllerRequest,
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerResponse};
-use highwater_wire::ErrorCode;
+use highwater_wire::{ErrorCode, Str};
 use tokio::time::Instant;
 
+use super::requester::Requester;
 use super::{Call, Context, ListenerKind, WRONG_TYPE};
 use crate::runtime::{NodeHandle, Stopped};
 use crate::translate::{rejection, unanswered};
@@ -51,6 +52,11 @@ pub(super) fn check_parts(count: usize) -> Result<(), ControllerError> {
     }
     let message = format!("{count} topics or resources in one request; the limit is {PARTS_MAX}");
     Err(ControllerError { code: ErrorCode::POLICY_VIOLATION.0, message })
+}
+
+/// The message for each of `count` parts. It is longer than a part of the request, so very many get none.
+pub(super) fn message(error: &ControllerError, count: usize) -> Option<Str> {
+    (count <= PARTS_MAX).then(|| error.message.as_str().into())
 }
 
 /// Returns a check that rejects every occurrence of a topic or resource that appears in `names` more than
@@ -93,18 +99,40 @@ pub(super) async fn ask(
             Err(_) => Ok(refuse(ErrorCode::REQUEST_TIMED_OUT, "the controller did not decide in time")),
         };
     }
-    ask_as_broker(&call.context.node, request, deadline).await
+    let node = &call.context.node;
+    let Some(requester) = Requester::of(call) else { return ask_as_broker(node, request, deadline).await };
+    let attempt = || async {
+        let response = match node.look(Node::active_controller).await? {
+            None => None,
+            // The handler has checked the client against this very node's ACLs.
+            Some(id) if id == call.context.config.node_id => {
+                return node.ask(ClientRequest::Controller(request.clone())).await;
+            }
+            Some(id) => requester.ask_derived(call.context, id, &request).await,
+        };
+        Ok(ClientResponse::Controller(response))
+    };
+    Box::pin(retry(&request, deadline, attempt)).await
 }
 
-/// Sends a request to the active controller, and retries until the deadline.
+/// Sends a request to the active controller as this node's own, and retries until the deadline.
 pub(super) async fn ask_as_broker(
     node: &NodeHandle,
     request: ControllerRequest,
     deadline: Instant,
 ) -> Result<ControllerResponse, Stopped> {
+    retry(&request, deadline, || node.ask(ClientRequest::Controller(request.clone()))).await
+}
+
+/// Repeats an attempt until a controller decides, or the deadline passes.
+async fn retry<F: Future<Output = Result<ClientResponse, Stopped>>>(
+    request: &ControllerRequest,
+    deadline: Instant,
+    attempt: impl Fn() -> F,
+) -> Result<ControllerResponse, Stopped> {
     let refuse = |code: ErrorCode, message: &str| request.refused(rejection(code, message));
     loop {
-        let answer = node.ask(ClientRequest::Controller(request.clone()));
+        let answer = attempt();
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(ClientResponse::Controller(Some(response)))) if !is_lost(&response) => return Ok(response),
             Ok(Ok(_)) => {}
@@ -142,7 +170,7 @@ pub(super) async fn decide<P: Clone, T: Clone>(
 }
 
 /// Makes a decision on this node's controller, and returns its result once it is committed.
-pub(super) async fn commit<T: Send + 'static>(
+pub(crate) async fn commit<T: Send + 'static>(
     context: &Context,
     decide: impl FnOnce(&mut Node<RealDisk>, highwater_core::Instant) -> Checked<T> + Send + 'static,
 ) -> Checked<T> {

@@ -4,6 +4,7 @@ use highwater_core::controller::{ControllerError, ControllerRequest, ControllerR
 use highwater_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 use super::{Call, Handled, controller};
+use crate::authorizer::denial;
 use crate::translate::topics;
 
 /// Answers once the controller has decided.
@@ -17,7 +18,12 @@ pub(super) async fn respond(
     let read: Vec<Result<MorePartitions, ControllerError>> = request
         .topics
         .iter()
-        .map(|topic| once(&&topic.name).and(bound.clone()).map(|()| topics::more_partitions(topic)))
+        .map(|topic| {
+            once(&&topic.name)
+                .and(bound.clone())
+                .and_then(|()| call.access.topic(&topic.name).map_err(denial))
+                .map(|()| topics::more_partitions(topic))
+        })
         .collect();
     let more = |topics| ControllerRequest::CreatePartitions { topics, validate_only: request.validate_only };
     let decided = controller::decide(call, &read, deadline, more, |response| match response {

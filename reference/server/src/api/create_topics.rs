@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, NewTopic};
+use highwater_wire::ErrorCode;
+use highwater_wire::acl::{AclOperation, ResourceType};
 use highwater_wire::messages::create_topics::response::CreatableTopicResult;
 use highwater_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
 use super::{Call, Context, Handled, controller, describe_configs};
+use crate::authorizer::denial;
 use crate::translate::topics;
 
 /// The first version whose response describes the created topics.
@@ -22,7 +25,13 @@ pub(super) async fn respond(call: Call<'_>, request: CreateTopicsRequest) -> Han
     let read: Vec<Result<NewTopic, ControllerError>> = request
         .topics
         .iter()
-        .map(|topic| bound.clone().and(once(&&topic.name)).and_then(|()| topics::new_topic(topic)))
+        .map(|topic| {
+            bound
+                .clone()
+                .and(once(&&topic.name))
+                .and_then(|()| call.access.topic(&topic.name).map_err(denial))
+                .and_then(|()| topics::new_topic(topic))
+        })
         .map(|topic| topic.map(last_of_each_config))
         .collect();
     let create = |topics| ControllerRequest::CreateTopics { topics, validate_only };
@@ -38,7 +47,11 @@ pub(super) async fn respond(call: Call<'_>, request: CreateTopicsRequest) -> Han
             && call.header.version >= DESCRIBED_SINCE
             && let Ok(topic) = read
         {
-            describe(call.context, topic, &mut answer).await?;
+            if call.access.allows(AclOperation::DescribeConfigs, ResourceType::Topic, &topic.name) {
+                describe(call.context, topic, &mut answer).await?;
+            } else {
+                answer.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
+            }
         }
         answers.push(answer);
     }

@@ -11,7 +11,7 @@ use highwater_core::Uuid;
 use highwater_core::controller::{
     ControllerError, ControllerRequest, ControllerResponse, METADATA_TOPIC, NewTopic, TRANSACTION_STATE_TOPIC,
 };
-use highwater_wire::{ErrorCode, Str};
+use highwater_wire::{ApiKey, ErrorCode, Str};
 
 use super::{Call, Handled, cluster, controller};
 use crate::config::{Place, ServerConfig, Setting, table};
@@ -43,8 +43,12 @@ pub(super) async fn create_missing(call: Call<'_>, names: &BTreeSet<Str>) -> Han
     }
     let deadline = tokio::time::Instant::now() + CREATION_WAIT;
     let request = ControllerRequest::CreateTopics { topics: topics.clone(), validate_only: false };
-    let ControllerResponse::CreateTopics(Ok(results)) = controller::ask(call, request, deadline).await?
-    else {
+    let response = match call.header.api {
+        // A coordinator's topic is the broker's business, whichever client needs it first.
+        ApiKey::FindCoordinator => controller::ask_as_broker(&context.node, request, deadline).await?,
+        _ => controller::ask(call, request, deadline).await?,
+    };
+    let ControllerResponse::CreateTopics(Ok(results)) = response else {
         // Whatever the reason, the client will retry.
         return Ok(Vec::new());
     };

@@ -8,6 +8,7 @@ use highwater_wire::messages::delete_records::response::{
 use highwater_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
+use super::topics::Denials;
 use super::{Call, Handled, ResponseAction, WRONG_TYPE};
 
 /// The requested offset that means the high watermark.
@@ -17,6 +18,8 @@ const HIGH_WATERMARK: Offset = -1;
 pub(super) async fn respond(call: Call<'_>, request: DeleteRecordsRequest) -> Handled<DeleteRecordsResponse> {
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.name).collect();
     let ids = call.context.state.topics.ids(&call.context.node, &names).await?;
+    let denials = Denials::by_name(call, &names);
+    let ids = denials.hide(ids);
     let catalog = call.context.node.catalog();
     let refusal = |id: Uuid, partition: i32| match id {
         Uuid::ZERO => Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -38,10 +41,10 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteRecordsRequest) -> Ha
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut results = results.into_iter().map(|(_, result)| result);
-    let topics = request.topics.iter().zip(ids).map(|(topic, id)| {
+    let topics = request.topics.iter().zip(ids).enumerate().map(|(place, (topic, id))| {
         let partitions = topic.partitions.iter().map(|partition| {
             let result = match refusal(id, partition.partition_index) {
-                Some(error) => Err(error),
+                Some(error) => Err(denials.get(place).unwrap_or(error)),
                 None => match results.next() {
                     Some(result) => {
                         result.map_err(|error| call.context.state.topics.error(&topic.name, error))

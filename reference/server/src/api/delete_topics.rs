@@ -4,12 +4,14 @@ use std::collections::HashSet;
 
 use highwater_core::Uuid;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, TopicReference};
+use highwater_wire::acl::{AclOperation, CLUSTER_NAME, ResourceType};
 use highwater_wire::messages::delete_topics::request::DeleteTopicState;
 use highwater_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use highwater_wire::{ErrorCode, Str};
 
 use super::forwarded::Forwarded;
 use super::{Call, Context, Handled, controller};
+use crate::authorizer::{Access, denial};
 use crate::translate::{rejection, topics};
 
 /// A requested topic, with its name and id where known.
@@ -34,6 +36,9 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
         return Ok(request.refused(&rejection(code, why)));
     }
     let mut requested = requested_topics(call.context, request).await?;
+    for topic in &mut requested {
+        authorize(call.access, topic);
+    }
     refuse_repeated(&mut requested);
     if let Err(error) = controller::check_parts(requested.len()) {
         requested.iter_mut().for_each(|requested| requested.reference = Err(error.clone()));
@@ -72,10 +77,38 @@ async fn requested_topics(context: &Context, request: DeleteTopicsRequest) -> Ha
     Ok(known.await?)
 }
 
+/// Rejects a topic that the client may not delete, and hides what it may not know of it.
+fn authorize(access: &Access, topic: &mut RequestedTopic) {
+    let Ok(reference) = &topic.reference else { return };
+    if access.allows(AclOperation::Delete, ResourceType::Cluster, CLUSTER_NAME) {
+        return;
+    }
+    // The controller may know a topic that is not committed yet, so what is unknown here must not reach it.
+    let unknown = |error| Err(rejection(error, "there is no such topic"));
+    let Some(name) = &topic.name else {
+        topic.reference = unknown(ErrorCode::UNKNOWN_TOPIC_ID);
+        return;
+    };
+    let may_describe = access.allows(AclOperation::Describe, ResourceType::Topic, name);
+    let is_by_id = matches!(reference, TopicReference::Id(_));
+    if may_describe && topic.id == Uuid::ZERO {
+        topic.reference = unknown(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    } else if access.topic(name).is_err() || !(may_describe || is_by_id) {
+        topic.reference = Err(denial(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+        if is_by_id {
+            topic.name.take_if(|_| !may_describe);
+        } else {
+            topic.id = Uuid::ZERO;
+        }
+    }
+}
+
 /// Rejects every occurrence of a topic after the first.
 fn refuse_repeated(requested: &mut [RequestedTopic]) {
     let mut seen = HashSet::new();
-    for requested in requested.iter_mut().filter(|requested| requested.id != Uuid::ZERO) {
+    for requested in
+        requested.iter_mut().filter(|requested| requested.id != Uuid::ZERO && requested.reference.is_ok())
+    {
         if !seen.insert(requested.id) {
             requested.reference =
                 Err(rejection(ErrorCode::INVALID_REQUEST, "the topic appears twice in the request"));

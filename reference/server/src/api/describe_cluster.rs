@@ -3,6 +3,7 @@
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::ErrorCode;
+use highwater_wire::acl::{CLUSTER_NAME, ResourceType};
 use highwater_wire::messages::describe_cluster::response::DescribeClusterBroker;
 use highwater_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
@@ -62,10 +63,11 @@ pub(super) async fn respond(
         cluster_id: call.context.cluster_id.clone(),
         controller_id,
         brokers: nodes,
-        cluster_authorized_operations: match request.include_cluster_authorized_operations {
-            true => cluster::CLUSTER_OPERATIONS,
-            false => cluster::OPERATIONS_OMITTED,
-        },
+        cluster_authorized_operations: call.access.operations(
+            request.include_cluster_authorized_operations,
+            ResourceType::Cluster,
+            CLUSTER_NAME,
+        ),
         ..Default::default()
     };
     Ok(response)

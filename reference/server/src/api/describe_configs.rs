@@ -17,6 +17,7 @@ use highwater_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use highwater_wire::{ErrorCode, Str};
 
 use super::{Call, Handled, cluster};
+use crate::authorizer::Access;
 use crate::config::table::{self, Kind};
 use crate::config::{ConsumerGroups, Place, ServerConfig, dynamic};
 use crate::reconfigure;
@@ -33,7 +34,7 @@ pub(super) async fn respond(
     call: Call<'_>,
     request: DescribeConfigsRequest,
 ) -> Handled<DescribeConfigsResponse> {
-    let config = call.context.config.clone();
+    let (config, access) = (call.context.config.clone(), call.access.clone());
     let described = call.context.node.look(move |node| {
         let synonyms = request.include_synonyms;
         // Describe each resource only once, since the response is many times larger than the request.
@@ -41,7 +42,7 @@ pub(super) async fn respond(
         let mut is_new = |resource: &DescribeConfigsResource| {
             seen.insert((resource.resource_type, resource.resource_name.clone()))
         };
-        let describe = |resource| describe(node, &config, resource, synonyms);
+        let describe = |resource| describe(node, &config, &access, resource, synonyms);
         request.resources.into_iter().filter(|resource| is_new(resource)).map(describe).collect::<Vec<_>>()
     });
     Ok(DescribeConfigsResponse { results: described.await?, ..Default::default() })
@@ -50,6 +51,7 @@ pub(super) async fn respond(
 fn describe(
     node: &Node<RealDisk>,
     config: &ServerConfig,
+    access: &Access,
     wanted: DescribeConfigsResource,
     synonyms: bool,
 ) -> DescribeConfigsResult {
@@ -58,7 +60,10 @@ fn describe(
         error_message: None,
         ..Default::default()
     };
-    match entries(node, config, &wanted) {
+    match access
+        .config(wanted.resource_type, &wanted.resource_name)
+        .and_then(|()| entries(node, config, &wanted))
+    {
         Ok(entries) => {
             let keys = wanted.configuration_keys.filter(|keys| !keys.is_empty());
             let is_wanted = |name: &Str| keys.as_ref().is_none_or(|keys| keys.contains(name));

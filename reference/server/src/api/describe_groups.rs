@@ -3,19 +3,22 @@
 use std::collections::BTreeMap;
 
 use highwater_core::group::{self, GroupError, GroupRequest, GroupResponse, Response};
-use highwater_wire::Str;
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::describe_groups::response::{DescribedGroup, DescribedGroupMember};
 use highwater_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
+use highwater_wire::{ErrorCode, Str};
 
 use super::groups::{ask_each, bytes, code, other, text};
-use super::{Call, Handled, ResponseAction, budget, cluster};
+use super::{Call, Handled, ResponseAction, budget};
 
 /// The first version in which a missing group is an error (KIP-1043).
 const MISSING_IS_ERROR_SINCE: i16 = 6;
 
 /// Sends the request to each group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: DescribeGroupsRequest) -> Handled<ResponseAction> {
+pub(super) async fn begin(call: Call<'_>, mut request: DescribeGroupsRequest) -> Handled<ResponseAction> {
     budget::repeats(call.header.api, request.groups.iter())?;
+    let access = call.access.clone();
+    let denied: Vec<_> = request.groups.extract_if(.., |id| access.group(id).is_err()).collect();
     let replies = ask_each(call.context, &request.groups, GroupRequest::Describe).await;
     let version = call.header.version;
     call.defer::<DescribeGroupsRequest>(async move {
@@ -26,14 +29,19 @@ pub(super) async fn begin(call: Call<'_>, request: DescribeGroupsRequest) -> Han
             };
             described.extend(groups.into_iter().map(|group| (group.group_id.clone(), group)));
         }
-        let operations = request.include_authorized_operations;
+        let operations =
+            |id| access.operations(request.include_authorized_operations, ResourceType::Group, id);
+        let error_code = ErrorCode::GROUP_AUTHORIZATION_FAILED.0;
+        let denied =
+            denied.into_iter().map(|group_id| DescribedGroup { group_id, error_code, ..Default::default() });
         let groups = request.groups.iter().filter_map(|id| described.get(&**id));
-        let groups = groups.map(|group| present(group, version, operations)).collect();
+        let groups =
+            groups.map(|group| present(group, version, operations(&group.group_id))).chain(denied).collect();
         Ok(DescribeGroupsResponse { groups, ..Default::default() })
     })
 }
 
-fn present(group: &group::DescribedGroup, version: i16, operations: bool) -> DescribedGroup {
+fn present(group: &group::DescribedGroup, version: i16, operations: i32) -> DescribedGroup {
     let is_missing = group.error == Some(GroupError::GroupIdNotFound);
     let error = group.error.filter(|_| !is_missing || version >= MISSING_IS_ERROR_SINCE);
     let message = || format!("Group {} not found.", group.group_id).into();
@@ -55,8 +63,8 @@ fn present(group: &group::DescribedGroup, version: i16, operations: bool) -> Des
         members: group.members.iter().map(member).collect(),
         ..Default::default()
     };
-    if operations && error.is_none() {
-        described.authorized_operations = cluster::GROUP_OPERATIONS;
+    if error.is_none() {
+        described.authorized_operations = operations;
     }
     described
 }

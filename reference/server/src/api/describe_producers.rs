@@ -12,6 +12,7 @@ use highwater_wire::messages::describe_producers::response::{
 use highwater_wire::messages::{DescribeProducersRequest, DescribeProducersResponse};
 
 use super::{Call, Handled, budget, cluster};
+use crate::authorizer::Access;
 
 /// Answers DescribeProducers.
 pub(super) async fn respond(
@@ -22,18 +23,23 @@ pub(super) async fn respond(
     budget::partitions(api, topics.iter().map(|topic| (topic.name.len(), topic.partition_indexes.len())))?;
     let named = topics.iter().flat_map(|topic| topic.partition_indexes.iter().map(|at| (&topic.name, *at)));
     budget::repeats(api, named)?;
-    let topics =
-        call.context.node.look(|node| topics.into_iter().map(|topic| describe(node, topic)).collect());
+    let access = call.access.clone();
+    let topics = call
+        .context
+        .node
+        .look(move |node| topics.into_iter().map(|topic| describe(node, &access, topic)).collect());
     Ok(DescribeProducersResponse { topics: topics.await?, ..Default::default() })
 }
 
-fn describe(node: &Node<RealDisk>, mut topic: TopicRequest) -> TopicResponse {
+fn describe(node: &Node<RealDisk>, access: &Access, mut topic: TopicRequest) -> TopicResponse {
     // Deduplicate, since the response is many times larger than the request.
     topic.partition_indexes.sort_unstable();
     topic.partition_indexes.dedup();
+    let is_denied = cluster::is_valid_name(&topic.name) && access.topic(&topic.name).is_err();
     let id = node.image().topic_id(&topic.name);
     let partitions = topic.partition_indexes.into_iter().map(|index| {
         let producers = match id {
+            _ if is_denied => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
             None => Err(cluster::absent(&topic.name)),
             Some(id) => producers(node, TopicPartition { topic: id, partition: index }),
         };

@@ -13,6 +13,7 @@ use highwater_wire::messages::describe_quorum::response::{
 use highwater_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use highwater_wire::{ErrorCode, Str};
 
+use super::requester::{self, Requester};
 use super::{Call, Context, Handled, ListenerKind, forward};
 
 /// The only topic with a quorum. It has one partition.
@@ -36,11 +37,13 @@ pub(super) async fn respond(
         Err((leader, epoch)) if call.client.kind == ListenerKind::Controller => not_leader(leader, epoch),
         Err((None, epoch)) => not_leader(None, epoch),
         Err((Some(leader), _)) => {
-            match forward::ask(call.context, leader, &request, call.header.version).await {
+            let (requester, version) = (Requester::of(call), call.header.version);
+            let timeout = forward::FORWARD_TIMEOUT;
+            match requester::ask(requester.as_ref(), call.context, leader, &request, version, timeout).await {
                 Ok(response) => response,
-                Err(unreachable) => DescribeQuorumResponse {
-                    error_code: ErrorCode::REQUEST_TIMED_OUT.0,
-                    error_message: Some(unreachable.to_string().into()),
+                Err(error) => DescribeQuorumResponse {
+                    error_code: error.code,
+                    error_message: Some(error.message.into()),
                     ..Default::default()
                 },
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_core::NodeId;
 use highwater_core::controller::{Image, PartitionRegistration};
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::describe_topic_partitions::request::Cursor;
 use highwater_wire::messages::describe_topic_partitions::response::{
     Cursor as NextCursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -12,6 +13,7 @@ use highwater_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPart
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Call, Handled, cluster};
+use crate::authorizer::Access;
 
 /// Answers DescribeTopicPartitions.
 pub(super) async fn respond(
@@ -28,7 +30,9 @@ pub(super) async fn respond(
     let most = i32::try_from(call.context.config.topics.partitions_per_answer_max).unwrap_or(i32::MAX);
     let limit = request.response_partition_limit.min(most).max(1).unsigned_abs() as usize;
     let (listener, cursor) = (call.client.listener.clone(), request.cursor);
-    let response = call.context.node.look(move |node| page(node.image(), &listener, &names, cursor, limit));
+    let access = call.access.clone();
+    let response =
+        call.context.node.look(move |node| page(node.image(), &access, &listener, &names, cursor, limit));
     Ok(response.await?)
 }
 
@@ -44,6 +48,7 @@ fn refusal(names: BTreeSet<Str>) -> DescribeTopicPartitionsResponse {
 
 fn page(
     image: &Image,
+    access: &Access,
     listener: &str,
     names: &BTreeSet<Str>,
     cursor: Option<Cursor>,
@@ -56,13 +61,24 @@ fn page(
         Box::new(names.range(from.clone()..).map(|name| &**name))
     };
     let (mut response, mut left) = (DescribeTopicPartitionsResponse::default(), limit);
-    for name in topics {
+    for name in names.range(from.clone()..) {
+        if let Err(error) = access.topic(name) {
+            let (error_code, name) = (error.0, Some(name.clone()));
+            response.topics.push(DescribeTopicPartitionsResponseTopic {
+                error_code,
+                name,
+                ..Default::default()
+            });
+        }
+    }
+    for name in topics.filter(|name| access.includes(ResourceType::Topic, name)) {
         let first = if *name == *from { first } else { 0 };
         if left == 0 {
             response.next_cursor = Some(NextCursor { topic_name: name.into(), partition_index: first });
             break;
         }
-        let (topic, next) = describe(image, listener, name, first, left);
+        let (mut topic, next) = describe(image, listener, name, first, left);
+        topic.topic_authorized_operations = access.operations(true, ResourceType::Topic, name);
         left -= topic.partitions.len();
         response.topics.push(topic);
         if let Some(next) = next {
@@ -84,7 +100,6 @@ fn describe(
     let mut answer = DescribeTopicPartitionsResponseTopic {
         name: Some(name.into()),
         is_internal: cluster::is_internal(name),
-        topic_authorized_operations: cluster::TOPIC_OPERATIONS,
         ..Default::default()
     };
     let id = image.topic_id(name).unwrap_or(Uuid::ZERO);

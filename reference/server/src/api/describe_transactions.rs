@@ -1,6 +1,7 @@
 //! DescribeTransactions (KIP-664): the state of transactional ids that this broker coordinates.
 
 use highwater_core::transaction::{Transactions, by_topic};
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::describe_transactions::response::{TopicData, TransactionState};
 use highwater_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 use highwater_wire::{ErrorCode, Str};
@@ -16,8 +17,19 @@ pub(super) async fn respond(
     budget::repeats(call.header.api, request.transactional_ids.iter())?;
     let mut transaction_states = Vec::new();
     for id in request.transactional_ids {
+        if let Err(error) = call.access.transactional_id(&id) {
+            transaction_states.push(TransactionState {
+                error_code: error.0,
+                transactional_id: id,
+                ..Default::default()
+            });
+            continue;
+        }
         let partition = call.context.state.transactions.partition(&id);
         transaction_states.push(transaction::look(call.context, partition, |core| describe(core, id)).await?);
+    }
+    for state in &mut transaction_states {
+        state.topics.retain(|of| call.access.includes(ResourceType::Topic, &of.topic));
     }
     Ok(DescribeTransactionsResponse { transaction_states, ..Default::default() })
 }

@@ -3,7 +3,7 @@
 use highwater_core::transaction::TransactionRequest;
 use highwater_wire::messages::{EndTxnRequest, EndTxnResponse};
 
-use super::{Call, Handled, ResponseAction};
+use super::{Call, Handled, ResponseAction, ready};
 use crate::transaction::{self, error_code};
 
 /// The first version that has PRODUCER_FENCED.
@@ -14,6 +14,10 @@ const EPOCH_BUMP_SINCE: i16 = 5;
 
 /// Hands the request to the transaction's coordinator.
 pub(super) async fn begin(call: Call<'_>, request: EndTxnRequest) -> Handled<ResponseAction> {
+    if let Err(error) = call.access.transactional_id(&request.transactional_id) {
+        let response = EndTxnResponse { error_code: error.0, ..Default::default() };
+        return ready::<EndTxnRequest>(call.header, &response);
+    }
     let version = call.header.version;
     let end = TransactionRequest::EndTxn {
         producer: (request.producer_id, request.producer_epoch),

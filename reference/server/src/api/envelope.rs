@@ -1,10 +1,10 @@
-//! Envelope: a client's request that a Kafka broker forwards to the active controller (KIP-590).
+//! Envelope: a client's request that a broker forwards to the active controller (KIP-590).
 //!
-//! The request inside is served as if it had come on the controller listener. Its principal is ignored,
-//! since there is no access control. Kafka's broker looks for NOT_CONTROLLER only on the envelope, and then
+//! The request inside is served as if it had come on the controller listener, from the principal
+//! and address that the envelope names. Kafka's broker looks for NOT_CONTROLLER only on the envelope, and then
 //! sends the request to the next controller.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,11 +15,15 @@ use highwater_wire::messages::{EnvelopeRequest, EnvelopeResponse};
 use highwater_wire::{ApiKey, ErrorCode};
 
 use super::{Client, Context, ListenerKind, RequestOutcome, ResponseAction, unsupported};
+use crate::principal::Principal;
 
 const KIND: ListenerKind = ListenerKind::Controller;
 
 /// The APIs that Kafka's brokers forward, of those that a controller serves.
-const FORWARDED: [ApiKey; 13] = [
+const FORWARDED: [ApiKey; 16] = [
+    ApiKey::CreateAcls,
+    ApiKey::DeleteAcls,
+    ApiKey::AlterClientQuotas,
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
     ApiKey::CreatePartitions,
@@ -41,7 +45,7 @@ pub(super) async fn respond(
     _: ListenerKind,
     request: EnvelopeRequest,
 ) -> EnvelopeResponse {
-    match serve(&context, request.request_data).await {
+    match serve(&context, request).await {
         // The response inside has a header, but no length.
         Ok(frame) => {
             let response = Bytes::from(frame.to_bytes()).slice(size_of::<i32>()..);
@@ -51,14 +55,17 @@ pub(super) async fn respond(
     }
 }
 
-async fn serve(context: &Arc<Context>, frame: Bytes) -> Result<Frame, ErrorCode> {
+async fn serve(context: &Arc<Context>, request: EnvelopeRequest) -> Result<Frame, ErrorCode> {
+    let (principal, host) = requester(context, &request)?;
+    let frame = request.request_data;
     let epoch = active_epoch(context).await.ok_or(ErrorCode::NOT_CONTROLLER)?;
     match ApiHeader::decode(frame.clone()) {
         Ok((header, body)) if FORWARDED.contains(&header.api) => {
-            // None of these APIs depends on the client's address or listener.
-            let mut client = Client::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), KIND, "".into());
-            let action = (context.rare.begin)(context, &mut client, &header, body).await;
-            let response = finish(action.unwrap_or_else(|refused| refused)).await;
+            // None of these APIs depends on the client's port or listener.
+            let mut client = Client::new(SocketAddr::from((host, 0)), KIND, "".into());
+            let response =
+                finish(super::begin_forwarded(context, &mut client, &principal, header.clone(), body).await)
+                    .await;
             // A controller that resigns refuses the requests that it has not answered. But a leader that removes itself resigns, and has succeeded.
             let changes_voters = matches!(header.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter);
             if changes_voters || active_epoch(context).await == Some(epoch) {
@@ -74,6 +81,21 @@ async fn serve(context: &Arc<Context>, frame: Bytes) -> Result<Frame, ErrorCode>
         }
         Err(_) => Err(ErrorCode::UNSUPPORTED_VERSION),
     }
+}
+
+/// The client's principal and address. Nothing depends on them without an authorizer.
+fn requester(context: &Context, request: &EnvelopeRequest) -> Result<(Principal, IpAddr), ErrorCode> {
+    if context.config.authorizer.is_none() {
+        return Ok((Principal::anonymous().clone(), Ipv4Addr::UNSPECIFIED.into()));
+    }
+    let principal = request.request_principal.clone().and_then(Principal::decode);
+    let address = &*request.client_host_address;
+    let host =
+        <[u8; 4]>::try_from(address).map(IpAddr::from).or(<[u8; 16]>::try_from(address).map(IpAddr::from));
+    Ok((
+        principal.ok_or(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE)?,
+        host.map_err(|_| ErrorCode::INVALID_REQUEST)?,
+    ))
 }
 
 /// The quorum's epoch, if this node is the active controller.

@@ -12,6 +12,7 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::unsupported::NO_SHARE_GROUPS;
 use super::{Call, Handled, cluster, creation};
+use crate::authorizer::DENIED;
 use crate::runtime::CoordinatorTopic;
 
 /// The first version with multiple keys per request.
@@ -33,8 +34,8 @@ pub(super) async fn respond(
         vec![request.key.clone()]
     };
     let coordinators = match request.key_type {
-        GROUP => find_all(call, CoordinatorTopic::Offsets, keys).await?,
-        TRANSACTION => find_all(call, CoordinatorTopic::TransactionState, keys).await?,
+        GROUP => find_allowed(call, CoordinatorTopic::Offsets, keys).await?,
+        TRANSACTION => find_allowed(call, CoordinatorTopic::TransactionState, keys).await?,
         SHARE => refuse_all(keys, ErrorCode::INVALID_REQUEST, NO_SHARE_GROUPS.into()),
         kind => {
             let message = format!("unknown coordinator type {kind}: use 0 for groups, or 1 for transactions");
@@ -66,6 +67,27 @@ fn refused(key: Str, error: ErrorCode, message: Str) -> Coordinator {
 
 fn refuse_all(keys: Vec<Str>, error: ErrorCode, message: Str) -> Vec<Coordinator> {
     keys.into_iter().map(|key| refused(key, error, message.clone())).collect()
+}
+
+/// A client that is denied all its keys does not cause the topic to be created.
+async fn find_allowed(
+    call: Call<'_>,
+    topic: CoordinatorTopic,
+    mut keys: Vec<Str>,
+) -> Handled<Vec<Coordinator>> {
+    let mut coordinators = Vec::new();
+    keys.retain(|key| {
+        let checked = match topic {
+            CoordinatorTopic::Offsets => call.access.group(key),
+            CoordinatorTopic::TransactionState => call.access.transactional_id(key),
+        };
+        coordinators.extend(checked.err().map(|error| refused(key.clone(), error, Str::from_static(DENIED))));
+        checked.is_ok()
+    });
+    if !keys.is_empty() {
+        coordinators.extend(find_all(call, topic, keys).await?);
+    }
+    Ok(coordinators)
 }
 
 async fn find_all(call: Call<'_>, topic: CoordinatorTopic, keys: Vec<Str>) -> Handled<Vec<Coordinator>> {

@@ -35,16 +35,6 @@ impl fmt::Display for Unreachable {
     }
 }
 
-/// Sends a request to a controller.
-pub(crate) async fn ask<R: ApiRequest>(
-    context: &Context,
-    to: NodeId,
-    request: &R,
-    version: i16,
-) -> Result<R::Response, Unreachable> {
-    ask_at(to, context.node.controllers.address(to), request, version, FORWARD_TIMEOUT).await
-}
-
 /// Sends a request to a controller at this address.
 pub(crate) async fn ask_at<R: ApiRequest>(
     to: NodeId,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::transaction::{ProducerIdAndEpoch, TransactionRequest};
 use highwater_wire::ErrorCode;
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -32,6 +33,14 @@ pub(crate) struct ProducerIds {
 /// Answers InitProducerId.
 pub(super) async fn begin(call: Call<'_>, request: InitProducerIdRequest) -> Handled<ResponseAction> {
     let respond = |result| ready::<InitProducerIdRequest>(call.header, &response(result));
+    let allowed = match &request.transactional_id {
+        Some(id) => call.access.transactional_id(id),
+        None if call.access.includes_any(ResourceType::Topic) => Ok(()),
+        None => call.access.cluster(),
+    };
+    if let Err(error) = allowed {
+        return respond(Err(error));
+    }
     let expected = match (request.producer_id, request.producer_epoch) {
         (-1, -1) => None,
         (-1, _) | (_, -1) => return respond(Err(ErrorCode::INVALID_REQUEST)),

@@ -5,7 +5,7 @@ use highwater_wire::messages::join_group::response::JoinGroupResponseMember;
 use highwater_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use super::groups::{ask, bytes, client_host, code, other, owned, text};
-use super::{Call, Handled, ResponseAction};
+use super::{Call, Handled, ResponseAction, ready};
 
 /// The first version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
@@ -19,6 +19,14 @@ const SKIPPING_SINCE: i16 = 9;
 /// Hands the request to the group's coordinator, which answers when all members have joined.
 pub(super) async fn begin(call: Call<'_>, request: JoinGroupRequest) -> Handled<ResponseAction> {
     let version = call.header.version;
+    if let Err(error) = call.access.group(&request.group_id) {
+        let response = JoinGroupResponse {
+            error_code: error.0,
+            protocol_name: (version < NO_PROTOCOL_SINCE).then(Default::default),
+            ..Default::default()
+        };
+        return ready::<JoinGroupRequest>(call.header, &response);
+    }
     let protocol = |protocol: &highwater_wire::messages::join_group::request::JoinGroupRequestProtocol| {
         (protocol.name.to_string(), protocol.metadata.as_ref().into())
     };

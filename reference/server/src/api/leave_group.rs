@@ -5,13 +5,17 @@ use highwater_wire::messages::leave_group::response::MemberResponse;
 use highwater_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 use super::groups::{ask, code, other, owned, text};
-use super::{Call, Handled, ResponseAction};
+use super::{Call, Handled, ResponseAction, ready};
 
 /// The first version in which several members can leave at once.
 const SEVERAL_SINCE: i16 = 3;
 
 /// Hands the request to the group's coordinator.
 pub(super) async fn begin(call: Call<'_>, request: LeaveGroupRequest) -> Handled<ResponseAction> {
+    if let Err(error) = call.access.group(&request.group_id) {
+        let response = LeaveGroupResponse { error_code: error.0, ..Default::default() };
+        return ready::<LeaveGroupRequest>(call.header, &response);
+    }
     let version = call.header.version;
     let members = if version < SEVERAL_SINCE {
         vec![LeavingMember { member_id: request.member_id.to_string(), ..Default::default() }]

@@ -2,6 +2,7 @@
 
 use highwater_core::group::{self, GroupError, ListGroups, Request, Response};
 use highwater_wire::Str;
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::list_groups::response::ListedGroup;
 use highwater_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
@@ -20,6 +21,7 @@ pub(super) async fn begin(call: Call<'_>, request: ListGroupsRequest) -> Handled
     for partition in coordinators.led() {
         replies.push(coordinators.submit(Some(partition), Request::List(list.clone())).await);
     }
+    let access = call.access.clone();
     call.defer::<ListGroupsRequest>(async move {
         let mut groups = Vec::new();
         for reply in replies {
@@ -33,6 +35,7 @@ pub(super) async fn begin(call: Call<'_>, request: ListGroupsRequest) -> Handled
                 _ => return other(),
             }
         }
+        groups.retain(|group| access.includes(ResourceType::Group, &group.group_id));
         Ok(ListGroupsResponse { groups, ..Default::default() })
     })
 }

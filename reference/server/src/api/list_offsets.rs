@@ -64,9 +64,11 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     let repeated: HashSet<_> = named.filter(|key| !seen.insert(*key)).collect();
     let (mut queries, mut parts) = (Vec::new(), Vec::new());
     for (topic, id) in request.topics.iter().zip(ids) {
+        let denial = call.access.topic(&topic.name).err();
         for partition in &topic.partitions {
             let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
             let requested = offset_query(call.header.version, partition, id, is_repeated);
+            let requested = denial.map_or(requested, Lookup::Refused);
             if let Some(at) = requested.query() {
                 let leader_epoch = partition.current_leader_epoch;
                 let partition = TopicPartition { topic: id, partition: partition.partition_index };

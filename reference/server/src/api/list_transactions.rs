@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_core::transaction::{TransactionError, TransactionMetadata, TransactionState, Transactions};
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::list_transactions::response::TransactionState as Listed;
 use highwater_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use highwater_wire::{ErrorCode, Str};
@@ -50,6 +51,8 @@ pub(super) async fn respond(
             Err(error) => return refused(error_code(error, true)),
         }
     }
+    transaction_states
+        .retain(|listed| call.access.includes(ResourceType::TransactionalId, &listed.transactional_id));
     if let Some(pattern) = pattern {
         transaction_states.retain(|listed| pattern.is_match(listed.transactional_id.as_bytes()));
     }

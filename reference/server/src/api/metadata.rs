@@ -8,15 +8,17 @@ use highwater_core::controller::{Image, Topic};
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
+use highwater_wire::acl::{CLUSTER_NAME, ResourceType};
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::metadata::response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use highwater_wire::messages::{MetadataRequest, MetadataResponse};
-use highwater_wire::{ErrorCode, Str};
+use highwater_wire::{ApiKey, ErrorCode, Str};
 
 use super::cluster::{self, Address};
 use super::{Call, Handled, creation};
+use crate::authorizer::Access;
 
 /// The first version in which topics can be requested by id. Unknown ones get a null name.
 const NULL_NAMES_SINCE: i16 = 12;
@@ -33,7 +35,10 @@ struct Query {
     wanted: RequestedTopics,
     version: i16,
     listener: Arc<str>,
-    topic_operations: i32,
+    access: Access,
+    /// What the client may create, if missing topics are created.
+    creator: Option<Access>,
+    wants_operations: bool,
     /// The errors of topics that could not be created.
     refused: Vec<(Str, ErrorCode)>,
 }
@@ -46,21 +51,29 @@ pub(super) async fn respond(call: Call<'_>, request: MetadataRequest) -> Handled
     };
     let mut refused = Vec::new();
     let may_create = request.allow_auto_topic_creation && call.context.config.topics.auto_create;
-    if let RequestedTopics::Names(names) = &wanted
-        && may_create
-    {
-        refused = creation::create_missing(call, names).await?;
+    let creator = may_create.then(|| call.access.for_api(ApiKey::CreateTopics));
+    if let (RequestedTopics::Names(names), Some(creator)) = (&wanted, &creator) {
+        let is_allowed =
+            |name: &&Str| [call.access, creator].iter().all(|it| it.includes(ResourceType::Topic, name));
+        let allowed = names.iter().filter(is_allowed).cloned().collect_tree();
+        refused = creation::create_missing(call, &allowed).await?;
     }
-    let operations = |requested: bool, operations: i32| match requested {
-        true => operations,
-        false => cluster::OPERATIONS_OMITTED,
+    let query = Query {
+        wanted,
+        version,
+        listener: call.client.listener.clone(),
+        access: call.access.clone(),
+        creator,
+        wants_operations: request.include_topic_authorized_operations,
+        refused,
     };
-    let topic_operations = operations(request.include_topic_authorized_operations, cluster::TOPIC_OPERATIONS);
-    let query = Query { wanted, version, listener: call.client.listener.clone(), topic_operations, refused };
     let mut response = call.context.node.look(move |node| describe(node, query)).await?;
     response.cluster_id = Some(call.context.cluster_id.clone());
-    response.cluster_authorized_operations =
-        operations(request.include_cluster_authorized_operations, cluster::CLUSTER_OPERATIONS);
+    response.cluster_authorized_operations = call.access.operations(
+        request.include_cluster_authorized_operations,
+        ResourceType::Cluster,
+        CLUSTER_NAME,
+    );
     Ok(response)
 }
 
@@ -101,20 +114,34 @@ fn describe(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
     let image = node.image();
     let alive = cluster::alive(image, &query.listener);
     let named = |name: &str| match image.topic_id(name).and_then(|id| Some((id, image.topic(id)?))) {
+        _ if query.access.topic(name).is_err() => denied(Some(name), Uuid::ZERO),
         Some((id, topic)) => present(image, &query, id, topic),
+        None if query.creator.as_ref().is_some_and(|creator| creator.topic(name).is_err()) => {
+            denied(Some(name), Uuid::ZERO)
+        }
         None => MetadataResponseTopic {
             error_code: refused(&query, name).0,
             name: Some(name.into()),
             is_internal: cluster::is_internal(name),
-            topic_authorized_operations: query.topic_operations,
+            topic_authorized_operations: query.access.operations(
+                query.wants_operations,
+                ResourceType::Topic,
+                name,
+            ),
             ..Default::default()
         },
     };
     let topics = match &query.wanted {
-        RequestedTopics::All => image.topic_names().keys().map(|name| named(name)).collect(),
+        RequestedTopics::All => image
+            .topic_names()
+            .keys()
+            .filter(|name| query.access.includes(ResourceType::Topic, name))
+            .map(|name| named(name))
+            .collect(),
         RequestedTopics::Names(names) => names.iter().map(|name| named(name)).collect(),
         RequestedTopics::Ids(ids) => {
             let topic = |id: &Uuid| match image.topic(*id) {
+                Some(topic) if query.access.topic(&topic.name).is_err() => denied(None, *id),
                 Some(topic) => present(image, &query, *id, topic),
                 None => MetadataResponseTopic {
                     error_code: ErrorCode::UNKNOWN_TOPIC_ID.0,
@@ -130,6 +157,12 @@ fn describe(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
     let broker = |Address { id, host, port, rack }| MetadataResponseBroker { node_id: id, host, port, rack };
     let brokers = alive.into_iter().map(broker).collect();
     MetadataResponse { brokers, controller_id, topics, ..Default::default() }
+}
+
+/// Repeats only what the client said of the topic.
+fn denied(name: Option<&str>, topic_id: Uuid) -> MetadataResponseTopic {
+    let error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
+    MetadataResponseTopic { error_code, name: name.map(Str::from), topic_id, ..Default::default() }
 }
 
 /// The error for a topic that does not exist.
@@ -170,6 +203,10 @@ fn present(image: &Image, query: &Query, id: Uuid, topic: &Topic) -> MetadataRes
         topic_id: id,
         is_internal: cluster::is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: query.topic_operations,
+        topic_authorized_operations: query.access.operations(
+            query.wants_operations,
+            ResourceType::Topic,
+            &topic.name,
+        ),
     }
 }

@@ -15,6 +15,7 @@
 //!   unknown request gets a response.
 //! - ApiVersions lists the APIs that are served ([`is_served`]), and a few that are always refused so that
 //!   clients fail fast.
+//! - Every request passes the authorizer, also one inside an Envelope. Its handler checks each resource that it names.
 //! - A response's size is bounded by the fetch limit, the existing data, or the request's contents, never
 //!   just by a number in the request.
 //!
@@ -29,8 +30,7 @@
 //! - The only broker settings that can change at runtime are the defaults for topics.
 //!
 //! # Not implemented
-//! - Moves between log directories, access control, quotas (no response is ever throttled), delegation tokens, SCRAM,
-//!   client metrics, share groups, streams groups.
+//! - Moves between log directories, delegation tokens, SCRAM, client metrics, share groups, streams groups.
 //! - Documentation strings in DescribeConfigs, and loggers as resources.
 
 mod acls;
@@ -41,6 +41,7 @@ mod alter_partition_reassignments;
 pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;
 mod budget;
+mod client_quotas;
 mod cluster;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
@@ -51,6 +52,7 @@ mod creation;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
+mod denied;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
@@ -83,7 +85,8 @@ mod offset_for_leader_epoch;
 mod produce;
 mod raft_voters;
 mod rare;
-mod starting;
+mod requester;
+pub(crate) mod starting;
 mod sync_group;
 mod topics;
 mod txn_offset_commit;
@@ -103,14 +106,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{ApiHeader, ApiHeaderError};
-use highwater_wire::messages::FetchRequest;
-use highwater_wire::{ApiKey, ApiRequest, Str};
+use highwater_wire::messages::{FetchRequest, FetchResponse};
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str};
 
+use crate::authorizer::{Access, Authorizer};
 use crate::config::ServerConfig;
 use crate::connection::Files;
 use crate::group::Coordinators;
 use crate::metrics::Metrics;
 use crate::peer::serve;
+use crate::principal::Principal;
+use crate::quotas::Quotas;
 use crate::runtime::{NodeHandle, Stopped};
 use crate::transaction::TransactionCoordinators;
 use crate::translate;
@@ -151,6 +157,12 @@ pub(crate) struct State {
     pub(crate) coordinators: Coordinators,
     /// The transaction coordinators.
     pub(crate) transactions: TransactionCoordinators,
+    /// The ACLs.
+    pub(crate) authorizer: Authorizer,
+    /// The client quotas, and their use.
+    pub(crate) quotas: Quotas,
+    /// Held during each [change](crate::kept::change) of ACLs or quotas.
+    pub(crate) kept_changes: tokio::sync::Mutex<()>,
     /// Whether the broker serves clients yet.
     started: starting::Started,
 }
@@ -174,6 +186,9 @@ impl Context {
             producer_ids: ProducerIds::default(),
             coordinators,
             transactions: TransactionCoordinators::new(&node, &config),
+            authorizer: Authorizer::default(),
+            quotas: Quotas::default(),
+            kept_changes: tokio::sync::Mutex::default(),
             started: starting::Started::default(),
         };
         Self { node, config, cluster_id, zookeeper: None, state, metrics: Metrics::new(), rare }
@@ -224,6 +239,8 @@ pub(crate) struct Call<'a> {
     pub(crate) context: &'a Arc<Context>,
     pub(crate) client: &'a Client,
     pub(crate) header: &'a ApiHeader,
+    pub(crate) principal: &'a Principal,
+    pub(crate) access: &'a Access,
 }
 
 impl<'a> Call<'a> {
@@ -325,20 +342,21 @@ impl Client {
     }
 }
 
-/// Starts handling the request in a frame (without its length prefix).
+/// Starts handling the request in a frame (without its length prefix). The client is `User:ANONYMOUS`.
 pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> ResponseAction {
-    answer_with(context, client, frame, None).await
+    answer_with(context, client, Principal::anonymous(), frame, None).await
 }
 
 /// Like [`answer`]. With `files`, a fetch may queue file ranges there and put placeholders in its response.
 pub(crate) async fn answer_with(
     context: &Arc<Context>,
     client: &mut Client,
+    principal: &Principal,
     frame: Bytes,
     files: Option<&Files>,
 ) -> ResponseAction {
     match ApiHeader::decode(frame.clone()) {
-        Ok((header, body)) => begin_with(context, client, header, body, files).await,
+        Ok((header, body)) => begin_with(context, client, principal, header, body, files).await,
         Err(ApiHeaderError::UnknownVersion { api: ApiKey::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
         }
@@ -350,19 +368,32 @@ pub(crate) async fn answer_with(
     }
 }
 
-/// Starts handling a request.
+/// Starts handling a request of `User:ANONYMOUS`.
 pub async fn begin(
     context: &Arc<Context>,
     client: &mut Client,
     header: impl Into<ApiHeader>,
     body: Bytes,
 ) -> ResponseAction {
-    begin_with(context, client, header.into(), body, None).await
+    begin_with(context, client, Principal::anonymous(), header.into(), body, None).await
+}
+
+/// Starts handling the request inside an Envelope. The box keeps the dispatch from being compiled with the rare requests too.
+#[inline(never)]
+fn begin_forwarded<'a>(
+    context: &'a Arc<Context>,
+    client: &'a mut Client,
+    principal: &'a Principal,
+    header: ApiHeader,
+    body: Bytes,
+) -> Pin<Box<dyn Future<Output = ResponseAction> + Send + 'a>> {
+    Box::pin(begin_with(context, client, principal, header, body, None))
 }
 
 async fn begin_with(
     context: &Arc<Context>,
     client: &mut Client,
+    principal: &Principal,
     header: ApiHeader,
     body: Bytes,
     files: Option<&Files>,
@@ -379,11 +410,21 @@ async fn begin_with(
     {
         return refused;
     }
-    let call = Call { context, client, header: &header };
+    let access = match context.config.authorizer {
+        None => Access::FULL,
+        Some(_) => match Box::pin(Access::of(context, client, principal, &header)).await {
+            Ok(access) => access,
+            Err(refused) => return refused,
+        },
+    };
+    let call = Call { context, client, header: &header, principal, access: &access };
+    if !access.admits() {
+        return (context.rare.deny)(call, body).unwrap_or_else(|refused| refused);
+    }
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
     let handler: Handler<'_> = match header.api {
         ApiKey::Produce => {
-            return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
+            return produce::begin(call, body).await.unwrap_or_else(|refused| refused);
         }
         ApiKey::Fetch => return fetch(call, body, files).await.unwrap_or_else(|refused| refused),
         ApiKey::AddPartitionsToTxn => call.begin(body, add_partitions_to_txn::begin),
@@ -408,7 +449,9 @@ async fn begin_with(
         ApiKey::LeaderAndIsr => call.respond(body, zookeeper::leader_and_isr),
         ApiKey::UpdateMetadata => call.respond(body, zookeeper::update_metadata),
         ApiKey::StopReplica => call.respond(body, zookeeper::stop_replica),
-        _ => (context.rare.begin)(context, client, &header, body),
+        // The only request that changes what is known of the client.
+        ApiKey::ApiVersions => (context.rare.api_versions)(context, client, &header, body),
+        _ => (context.rare.begin)(call, body),
     };
     handler.await.unwrap_or_else(|refused| refused)
 }
@@ -420,6 +463,10 @@ async fn fetch(call: Call<'_>, body: Bytes, files: Option<&Files>) -> Handled<Re
     }
     let request: FetchRequest = decode(call.header, body)?;
     if translate::fetch::fetcher(&request).is_some() {
+        if call.access.cluster().is_err() {
+            let responses = fetch::refuse_all(request, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+            return ready::<FetchRequest>(call.header, &FetchResponse { responses, ..Default::default() });
+        }
         return serve::fetch_as_leader(call, request).await;
     }
     fetch::begin(call, request, files.cloned()).await
@@ -438,6 +485,9 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::IncrementalAlterConfigs
         | ApiKey::AlterConfigs
         | ApiKey::DescribeCluster
+        | ApiKey::DescribeAcls
+        | ApiKey::CreateAcls
+        | ApiKey::DeleteAcls
         | ApiKey::ElectLeaders
         | ApiKey::ListPartitionReassignments => true,
         ApiKey::DescribeQuorum
@@ -445,6 +495,7 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::AlterPartitionReassignments
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter
+        | ApiKey::AlterClientQuotas
         | ApiKey::RemoveRaftVoter => {
             matches!(kind, Broker | Controller)
         }
@@ -491,6 +542,7 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         ApiKey::LeaderAndIsr | ApiKey::UpdateMetadata | ApiKey::StopReplica | ApiKey::ControlledShutdown => {
             kind == OnZooKeeper
         }
+        ApiKey::DescribeClientQuotas => kind == Broker,
         _ => false,
     }
 }

@@ -9,6 +9,7 @@ use highwater_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, CommitResults, FoundTopic, NamedTopic, ask, owned};
+use super::topics::Denials;
 use super::{Call, Handled, ResponseAction, ready};
 
 /// The first version that reports a missing group as such.
@@ -26,10 +27,15 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handl
     });
     let named: Vec<_> = named.collect();
     groups::check_budgets(call.header.api, &request.group_id, &named)?;
+    let denials = match call.access.group(&request.group_id) {
+        Ok(()) => Denials::of(call, uses_ids, &named, |topic| (&topic.name, topic.id)).await?,
+        Err(error) => Denials::all(error, named.len()),
+    };
     let found = groups::find_topics(call.context, uses_ids, named).await?;
+    let found = denials.hide(found);
     let (mut requested, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.iter().zip(found) {
-        let refusal = groups::unknown(uses_ids, &found);
+        let refusal = denials.get(answers.len()).unwrap_or(groups::unknown(uses_ids, &found));
         let mut known = Vec::new();
         let partitions = topic.partitions.iter().enumerate().map(|(place, partition)| {
             let is_known = found.as_ref().is_some_and(|found| found.partitions[place]);

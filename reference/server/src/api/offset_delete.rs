@@ -8,10 +8,15 @@ use highwater_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, other};
-use super::{Call, Handled, ResponseAction};
+use super::topics::Denials;
+use super::{Call, Handled, ResponseAction, ready};
 
 /// Asks the group's coordinator to delete the offsets of existing partitions.
 pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handled<ResponseAction> {
+    if let Err(error) = call.access.group(&request.group_id) {
+        let response = OffsetDeleteResponse { error_code: error.0, ..Default::default() };
+        return ready::<OffsetDeleteRequest>(call.header, &response);
+    }
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: Uuid::ZERO,
@@ -19,7 +24,9 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handl
     });
     let named: Vec<_> = named.collect();
     groups::check_budgets(call.header.api, &request.group_id, &named)?;
+    let denials = Denials::of(call, false, &named, |topic| (&topic.name, topic.id)).await?;
     let found = groups::find_topics(call.context, false, named).await?;
+    let found = denials.hide(found);
     let (mut requested, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.into_iter().zip(found) {
         let mut known = Vec::new();
@@ -45,12 +52,12 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handl
             return Ok(OffsetDeleteResponse { error_code: code(response.error), ..Default::default() });
         }
         let mut results = response.topics.into_iter().flat_map(|(_, partitions)| partitions);
-        let topics = answers.into_iter().map(|(name, partitions)| {
+        let topics = answers.into_iter().enumerate().map(|(place, (name, partitions))| {
             let partitions = partitions.into_iter().map(|(partition_index, is_known)| {
                 let error_code = if is_known {
                     results.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR.0, |(_, error)| code(error))
                 } else {
-                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0
+                    denials.get(place).unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).0
                 };
                 OffsetDeleteResponsePartition { partition_index, error_code }
             });

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::collect::CollectTree;
 use highwater_core::group::{self, NO_OFFSET, OffsetFetch, OffsetFetchTopic, Request, Response};
+use highwater_wire::acl::ResourceType;
 use highwater_wire::messages::offset_fetch::request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use highwater_wire::messages::offset_fetch::response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -15,6 +16,7 @@ use highwater_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{self, NamedTopic, ask, other, owned};
+use super::topics::Denials;
 use super::{Call, Context, Handled, RequestOutcome, ResponseAction, budget};
 use crate::group::Reply;
 use crate::runtime::Stopped;
@@ -39,7 +41,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handle
     let version = call.header.version;
     let require_stable = request.require_stable;
     call.context.state.coordinators.forget_deleted_topics().await?;
-    let mut open = Vec::new();
+    let (mut open, mut denied) = (Vec::new(), Vec::new());
     let groups = groups_of(request, version);
     let topics = groups.iter().flat_map(|group| group.topics.iter().flatten());
     budget::partitions(
@@ -47,22 +49,62 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handle
         topics.map(|topic| (topic.name.len(), topic.partition_indexes.len())),
     )?;
     budget::repeats(call.header.api, groups.iter().map(|group| &group.group_id))?;
-    for requested in groups {
+    for mut requested in groups {
         let named = requested.topics.iter().flatten().flat_map(|topic| {
             topic.partition_indexes.iter().map(|index| (&topic.name, topic.topic_id, *index))
         });
         budget::repeats(call.header.api, named)?;
-        open.push(begin_group(call.context, version, require_stable, requested).await?);
+        if let Err(error) = call.access.group(&requested.group_id) {
+            let topics = refused(version, &requested, error);
+            denied.push(OffsetFetchResponseGroup {
+                group_id: requested.group_id,
+                topics,
+                error_code: error.0,
+            });
+            continue;
+        }
+        let denied_topics = take_denied(call, &mut requested).await?;
+        open.push((begin_group(call.context, version, require_stable, requested).await?, denied_topics));
     }
-    let context = call.context.clone();
+    let (context, access) = (call.context.clone(), call.access.clone());
     call.defer::<OffsetFetchRequest>(async move {
-        let mut groups = Vec::with_capacity(open.len());
-        for open in open {
+        let mut groups = denied;
+        for (open, denied_topics) in open {
             let found = open.reply.get().await?;
-            groups.push(present(&context, version, &open.request, &open.is_known, found).await?);
+            let mut group = present(&context, version, &open.request, &open.is_known, found).await?;
+            if open.request.topics.is_none() {
+                group.topics.retain(|topic| access.includes(ResourceType::Topic, &topic.name));
+            } else if group.error_code == 0 || version < GROUP_ERROR_SINCE {
+                group.topics.extend(denied_topics);
+            }
+            groups.push(group);
         }
         Ok(response(version, groups))
     })
+}
+
+/// Removes the topics that the client may not describe, and returns their responses.
+async fn take_denied(
+    call: Call<'_>,
+    group: &mut OffsetFetchRequestGroup,
+) -> Handled<Vec<OffsetFetchResponseTopics>> {
+    let Some(topics) = group.topics.as_mut().filter(|_| !call.access.is_full()) else {
+        return Ok(Vec::new());
+    };
+    let by_ids = call.header.version >= IDS_SINCE;
+    let denials = Denials::of(call, by_ids, topics, |topic| (&topic.name, topic.topic_id)).await?;
+    let mut denied = Vec::new();
+    for (place, topic) in std::mem::take(topics).into_iter().enumerate() {
+        match denials.get(place) {
+            None => topics.push(topic),
+            Some(error) => denied.push(OffsetFetchResponseTopics {
+                partitions: no_offsets(&topic.partition_indexes, error),
+                name: topic.name,
+                topic_id: topic.topic_id,
+            }),
+        }
+    }
+    Ok(denied)
 }
 
 /// The groups that a request names.

@@ -8,6 +8,7 @@ use highwater_wire::messages::offset_for_leader_epoch::response::{
 use highwater_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
+use super::topics::Denials;
 use super::{Call, Handled, ResponseAction, WRONG_TYPE};
 
 /// Answers OffsetForLeaderEpoch.
@@ -17,6 +18,8 @@ pub(super) async fn respond(
 ) -> Handled<OffsetForLeaderEpochResponse> {
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.topic).collect();
     let ids = call.context.state.topics.ids(&call.context.node, &names).await?;
+    let denials = Denials::by_name(call, &names);
+    let ids = denials.hide(ids);
     let known = request.topics.iter().zip(&ids).filter(|(_, id)| **id != Uuid::ZERO);
     let queries = known.flat_map(|(topic, id)| {
         topic.partitions.iter().map(|partition| EpochQuery {
@@ -30,7 +33,7 @@ pub(super) async fn respond(
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut ends = ends.into_iter().map(|(_, end)| end);
-    let topics = request.topics.iter().zip(ids).map(|(topic, id)| {
+    let topics = request.topics.iter().zip(ids).enumerate().map(|(place, (topic, id))| {
         let partitions = topic.partitions.iter().map(|partition| {
             let end = if id == Uuid::ZERO { None } else { ends.next() };
             let mut answer = EpochEndOffset { partition: partition.partition, ..Default::default() };
@@ -43,7 +46,9 @@ pub(super) async fn respond(
                 Some(Err(error)) => {
                     answer.error_code = call.context.state.topics.error(&topic.topic, error).0
                 }
-                None => answer.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
+                None => {
+                    answer.error_code = denials.get(place).unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).0
+                }
             }
             answer
         });

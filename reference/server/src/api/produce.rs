@@ -23,11 +23,15 @@ use highwater_wire::messages::produce::response::{
 };
 use highwater_wire::messages::{ProduceRequest, ProduceResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
+use tokio::time::Instant;
 
+use super::topics::Denials;
 use super::verification::{Operation, verify};
-use super::{Client, Context, Later, RequestOutcome, ResponseAction, answered, decode, ready};
+use super::{Call, Context, Later, RequestOutcome, ResponseAction, answered, decode, ready};
 use super::{WRONG_TYPE, cluster};
+use crate::authorizer::DENIED;
 use crate::metrics::Metrics;
+use crate::quotas::{PRODUCER_BYTE_RATE, Quota};
 use crate::runtime::{Pending, Stopped};
 
 /// The first version that identifies topics by id.
@@ -51,6 +55,7 @@ struct Open {
     header: ApiHeader,
     listener: Arc<str>,
     acks: Acks,
+    throttle_time_ms: i32,
     topics: Vec<OpenTopic>,
 }
 
@@ -89,17 +94,20 @@ impl Sent {
 }
 
 /// Hands the batches to the node.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &ApiHeader,
-    body: Bytes,
-) -> Result<ResponseAction, ResponseAction> {
+pub(super) async fn begin(call: Call<'_>, body: Bytes) -> Result<ResponseAction, ResponseAction> {
+    let Call { context, client, header, .. } = call;
+    let quota = Quota::wait(call, PRODUCER_BYTE_RATE).await?;
+    let throttle_time_ms = quota.map_or(0, |quota| quota.record(body.len(), Instant::now()));
     let request: ProduceRequest = decode(header, body)?;
     let transaction = match transaction(&request) {
         Ok(transaction) => transaction,
         Err((error, message)) => return refuse(header, &request, error, message),
     };
+    if let Some((id, _)) = &transaction
+        && let Err(error) = call.access.transactional_id(id)
+    {
+        return refuse(header, &request, error, DENIED);
+    }
     let acks = match request.acks {
         0 => Acks::None,
         1 => Acks::Leader,
@@ -107,11 +115,18 @@ pub(super) async fn begin(
         _ => return refuse(header, &request, ErrorCode::INVALID_REQUIRED_ACKS, "acks must be 0, 1 or -1"),
     };
     let ids = topic_ids(context, header.version, &request.topic_data).await?;
+    let by_ids = header.version >= IDS_SINCE;
+    let denials =
+        Denials::of(call, by_ids, &request.topic_data, |topic| (&topic.name, topic.topic_id)).await?;
+    let ids = denials.hide(ids);
     let catalog = context.node.catalog();
     let mut requested = Vec::new();
-    let topics = request.topic_data.into_iter().zip(ids).map(|(topic, id)| {
+    let topics = request.topic_data.into_iter().zip(ids).enumerate().map(|(place, (topic, id))| {
         let partitions = topic.partition_data.into_iter().map(|partition| {
             let outcome = match check(header.version, id, partition.records) {
+                _ if denials.get(place) == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+                    Outcome::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED, DENIED)
+                }
                 Ok(_) if catalog.is_internal(id, partition.index) => Outcome::Refused(
                     ErrorCode::INVALID_TOPIC_EXCEPTION,
                     "clients cannot write to an internal topic",
@@ -143,7 +158,7 @@ pub(super) async fn begin(
     let produce = Produce { acks, timeout_ms, partitions: requested };
     let pending = context.node.append(None, produce, AppendOrigin::Client(guard)).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
-    let open = Open { context, header: header.clone(), listener, acks, topics };
+    let open = Open { context, header: header.clone(), listener, acks, throttle_time_ms, topics };
     let later: Later = Box::pin(open.answer(pending));
     Ok(ResponseAction::Later(later))
 }
@@ -330,7 +345,8 @@ impl Open {
             let (name, topic_id) = (topic.name.clone(), topic.id);
             responses.push(TopicProduceResponse { name, topic_id, partition_responses });
         }
-        let mut response = ProduceResponse { responses, ..Default::default() };
+        let mut response =
+            ProduceResponse { responses, throttle_time_ms: self.throttle_time_ms, ..Default::default() };
         if self.header.version >= LEADERS_SINCE && !moved.is_empty() {
             let listener = self.listener.clone();
             match self.context.node.look(move |node| leaders(node, &listener, &moved)).await {

@@ -16,7 +16,8 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Str};
 use tokio::time::Instant;
 
-use super::{Context, ListenerKind, controller, forward};
+use super::requester::{self, Requester};
+use super::{Context, ListenerKind, controller};
 use crate::translate::{codes, outcome, rejection};
 use crate::voters;
 
@@ -24,9 +25,10 @@ use crate::voters;
 pub(super) async fn add_raft_voter(
     context: Arc<Context>,
     kind: ListenerKind,
+    requester: Option<Requester>,
     request: AddRaftVoterRequest,
 ) -> AddRaftVoterResponse {
-    let (error_code, error_message) = codes(add(&context, kind, request).await);
+    let (error_code, error_message) = codes(add(&context, kind, requester, request).await);
     AddRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
@@ -34,9 +36,10 @@ pub(super) async fn add_raft_voter(
 pub(super) async fn remove_raft_voter(
     context: Arc<Context>,
     kind: ListenerKind,
+    requester: Option<Requester>,
     request: RemoveRaftVoterRequest,
 ) -> RemoveRaftVoterResponse {
-    let (error_code, error_message) = codes(remove(&context, kind, request).await);
+    let (error_code, error_message) = codes(remove(&context, kind, requester, request).await);
     RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
@@ -83,6 +86,7 @@ fn endpoint(name: &Str, host: &Str, port: u16) -> VoterEndpoint {
 async fn add(
     context: &Context,
     kind: ListenerKind,
+    requester: Option<Requester>,
     request: AddRaftVoterRequest,
 ) -> Result<(), ControllerError> {
     check_cluster(context, request.cluster_id.as_ref())?;
@@ -91,7 +95,8 @@ async fn add(
         // Version 1 only adds the option not to wait, and Kafka before 4.2 lacks it.
         let version = i16::from(!request.ack_when_committed);
         let response =
-            forward::ask_within(context, leader, &request, version, voters::timeout(deadline)).await?;
+            requester::ask(requester.as_ref(), context, leader, &request, version, voters::timeout(deadline))
+                .await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };
@@ -104,13 +109,16 @@ async fn add(
 async fn remove(
     context: &Context,
     kind: ListenerKind,
+    requester: Option<Requester>,
     request: RemoveRaftVoterRequest,
 ) -> Result<(), ControllerError> {
     check_cluster(context, request.cluster_id.as_ref())?;
     // The request has no timeout of its own.
     let deadline = Instant::now() + context.config.limits.request_timeout / 2;
     if let Some(leader) = elsewhere(context, kind).await? {
-        let response = forward::ask_within(context, leader, &request, 0, voters::timeout(deadline)).await?;
+        let response =
+            requester::ask(requester.as_ref(), context, leader, &request, 0, voters::timeout(deadline))
+                .await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };

@@ -8,46 +8,48 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::{
-    AlterConfigsRequest, AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
-    ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use highwater_wire::{ApiKey, ApiRequest};
 
+use super::requester::Requester;
 use super::{
-    Call, Client, Context, Handler, ListenerKind, ResponseAction, api_versions, assign_replicas_to_dirs,
-    consumer_group_describe, delete_groups, delete_records, describe_cluster, describe_configs,
-    describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
-    describe_transactions, envelope, find_coordinator, forwarded, init_producer_id, leave_group, list_groups,
-    list_transactions, offset_delete, raft_voters, zookeeper,
+    Call, Client, Context, Handled, Handler, ListenerKind, ResponseAction, acls, api_versions,
+    assign_replicas_to_dirs, client_quotas, consumer_group_describe, delete_groups, delete_records, denied,
+    describe_cluster, describe_configs, describe_groups, describe_log_dirs, describe_producers,
+    describe_quorum, describe_topic_partitions, describe_transactions, envelope, find_coordinator, forwarded,
+    init_producer_id, leave_group, list_groups, list_transactions, offset_delete, raft_voters, zookeeper,
 };
 use crate::peer::serve;
 
 /// Entry points that the optimised code calls without compiling them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rare {
-    pub(super) begin: for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a ApiHeader, Bytes) -> Handler<'a>,
+    pub(super) begin: for<'a> fn(Call<'a>, Bytes) -> Handler<'a>,
+    pub(super) deny: fn(Call<'_>, Bytes) -> Handled<ResponseAction>,
+    pub(super) api_versions:
+        for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a ApiHeader, Bytes) -> Handler<'a>,
 }
 
 impl Rare {
     #[cfg_attr(not(debug_assertions), inline)]
     pub(crate) fn new() -> Self {
-        Self { begin }
+        Self {
+            begin,
+            deny: denied::respond,
+            api_versions: |context, client, header, body| {
+                Box::pin(api_versions::begin(context, client, header, body))
+            },
+        }
     }
 }
 
 #[cfg_attr(not(debug_assertions), inline)]
-fn begin<'a>(
-    context: &'a Arc<Context>,
-    client: &'a mut Client,
-    header: &'a ApiHeader,
-    body: Bytes,
-) -> Handler<'a> {
-    if header.api == ApiKey::ApiVersions {
-        // The only request that changes what is known of the client.
-        return Box::pin(api_versions::begin(context, client, header, body));
-    }
-    let call = Call { context, client, header };
+fn begin(call: Call<'_>, body: Bytes) -> Handler<'_> {
+    let Call { context, header, .. } = call;
     match header.api {
         ApiKey::CreateTopics => call.respond(body, forwarded::respond::<CreateTopicsRequest>),
         ApiKey::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
@@ -85,11 +87,20 @@ fn begin<'a>(
         }
         ApiKey::UpdateFeatures => call.respond(body, forwarded::respond::<UpdateFeaturesRequest>),
         ApiKey::UnregisterBroker => call.respond(body, forwarded::respond::<UnregisterBrokerRequest>),
+        ApiKey::DescribeAcls => call.respond(body, acls::describe),
+        ApiKey::CreateAcls => call.respond(body, acls::create),
+        ApiKey::DeleteAcls => call.respond(body, acls::delete),
+        ApiKey::DescribeClientQuotas => call.respond(body, client_quotas::describe),
+        ApiKey::AlterClientQuotas => call.respond(body, forwarded::respond::<AlterClientQuotasRequest>),
         ApiKey::BrokerRegistration => call.begin(body, serve::broker_registration),
         ApiKey::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
         ApiKey::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),
-        ApiKey::AddRaftVoter => later(call, body, raft_voters::add_raft_voter),
-        ApiKey::RemoveRaftVoter => later(call, body, raft_voters::remove_raft_voter),
+        ApiKey::AddRaftVoter => later(call, body, |context, kind, request| {
+            raft_voters::add_raft_voter(context, kind, Requester::of(call), request)
+        }),
+        ApiKey::RemoveRaftVoter => later(call, body, |context, kind, request| {
+            raft_voters::remove_raft_voter(context, kind, Requester::of(call), request)
+        }),
         ApiKey::UpdateRaftVoter => later(call, body, raft_voters::update_raft_voter),
         ApiKey::ControllerRegistration => later(call, body, raft_voters::controller_registration),
         ApiKey::Envelope => later(call, body, envelope::respond),
@@ -103,7 +114,7 @@ fn begin<'a>(
 fn later<'a, R: ApiRequest, F>(
     call: Call<'a>,
     body: Bytes,
-    handler: fn(Arc<Context>, ListenerKind, R) -> F,
+    handler: impl FnOnce(Arc<Context>, ListenerKind, R) -> F,
 ) -> Handler<'a>
 where
     F: Future<Output = R::Response> + Send + 'static,

@@ -47,7 +47,7 @@ fn needs_metadata(api: ApiKey) -> bool {
 }
 
 /// Waits until the broker is ready, or fails with the reason to close the connection.
-pub(super) async fn wait(context: &Context, api: ApiKey) -> Handled<()> {
+pub(crate) async fn wait(context: &Context, api: ApiKey) -> Handled<()> {
     let timeout =
         if api == ApiKey::Metadata { METADATA_WAIT_MAX } else { context.config.limits.request_timeout };
     if !controller::until(context, Instant::now() + timeout, is_ready).await? {

@@ -4,7 +4,7 @@ use highwater_core::group::{GroupError, GroupRequest, GroupResponse, Response, S
 use highwater_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::groups::{ask, bytes, code, other, owned, text};
-use super::{Call, Handled, ResponseAction};
+use super::{Call, Handled, ResponseAction, ready};
 use crate::group::Reply;
 
 /// The first version in which members state the protocol they believe the group uses (KIP-559).
@@ -28,6 +28,10 @@ pub(super) async fn begin(call: Call<'_>, request: SyncGroupRequest) -> Handled<
     let reply = if call.header.version >= PROTOCOL_SINCE && !names_protocol {
         Reply::Known(sync.refused(GroupError::InconsistentGroupProtocol).into())
     } else {
+        if let Err(error) = call.access.group(&request.group_id) {
+            let response = SyncGroupResponse { error_code: error.0, ..Default::default() };
+            return ready::<SyncGroupRequest>(call.header, &response);
+        }
         ask(call.context, &request.group_id, sync).await
     };
     call.defer::<SyncGroupRequest>(async move {

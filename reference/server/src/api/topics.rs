@@ -1,16 +1,17 @@
-//! A cache of topic ids by name.
+//! A cache of topic ids by name, and of names by id for the authorizer.
 //!
 //! Before version 13, producers and consumers identify topics by name, while the node uses ids. Asking the
 //! node on each request would double its cost, so ids are cached here. An entry is only valid until the
 //! metadata changes, since the topic may then have been deleted, or recreated with another id.
 
 use std::collections::HashMap;
-use std::sync::RwLock;
+use std::sync::{PoisonError, RwLock};
 
 use highwater_core::Offset;
 use highwater_core::partition::PartitionError;
 use highwater_wire::{ErrorCode, Str, Uuid};
 
+use super::Call;
 use crate::runtime::{NodeHandle, Stopped};
 
 /// The maximum number of cached names. The cache is cleared beyond that.
@@ -21,6 +22,8 @@ const NAMES_MAX: usize = 100_000;
 pub(crate) struct Topics {
     /// Each id, with the applied metadata offset at the time of the lookup.
     ids: RwLock<HashMap<Str, (Uuid, Offset)>>,
+    /// An applied metadata offset, and the names that were looked up at it.
+    names: RwLock<(Offset, HashMap<Uuid, Str>)>,
 }
 
 impl Topics {
@@ -55,6 +58,28 @@ impl Topics {
         Ok(found)
     }
 
+    /// The name of each topic that exists, in the order of `ids`.
+    async fn names(&self, node: &NodeHandle, ids: Vec<Uuid>) -> Result<Vec<Option<Str>>, Stopped> {
+        {
+            let (seen, names) = &*self.names.read().unwrap_or_else(PoisonError::into_inner);
+            if *seen == node.catalog().applied && ids.iter().all(|id| names.contains_key(id)) {
+                return Ok(ids.iter().map(|id| names.get(id).cloned()).collect());
+            }
+        }
+        let looked = node.look(move |node| {
+            let found =
+                ids.iter().filter_map(|id| Some((*id, Str::from(node.image().topic(*id)?.name.as_str()))));
+            (node.metadata_applied(), found.collect::<HashMap<_, _>>(), ids)
+        });
+        let (applied, found, ids) = looked.await?;
+        let (seen, names) = &mut *self.names.write().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::replace(seen, applied) != applied {
+            names.clear();
+        }
+        names.extend(found);
+        Ok(ids.iter().map(|id| names.get(id).cloned()).collect())
+    }
+
     /// Translates the node's error about a topic id for a client that used the name.
     pub(crate) fn error(&self, name: &Str, error: PartitionError) -> ErrorCode {
         match error {
@@ -69,5 +94,57 @@ impl Topics {
     /// Drops a name whose cached id is stale.
     pub(crate) fn forget(&self, name: &Str) {
         self.ids.write().unwrap_or_else(|poisoned| poisoned.into_inner()).remove(name);
+    }
+}
+
+/// The topics of a request that must not reach the node, by their places in it.
+#[derive(Debug, Default)]
+pub(super) struct Denials(Vec<Option<ErrorCode>>);
+
+impl Denials {
+    /// Checks topics by name.
+    pub(super) fn by_name(call: Call<'_>, names: &[&Str]) -> Self {
+        if call.access.is_full() {
+            return Self::default();
+        }
+        Self(names.iter().map(|name| call.access.topic(name).err()).collect())
+    }
+
+    /// Checks topics by name or by id. An unknown id is refused too, since the node may know it a moment later.
+    pub(super) async fn of<T>(
+        call: Call<'_>,
+        by_ids: bool,
+        topics: &[T],
+        key: fn(&T) -> (&Str, Uuid),
+    ) -> Result<Self, Stopped> {
+        if call.access.is_full() {
+            return Ok(Self::default());
+        }
+        let (names, ids): (Vec<_>, Vec<_>) = topics.iter().map(key).unzip();
+        if !by_ids {
+            return Ok(Self::by_name(call, &names));
+        }
+        let names = Box::pin(call.context.state.topics.names(&call.context.node, ids)).await?;
+        let denial = |name: Option<Str>| {
+            name.map_or(Some(ErrorCode::UNKNOWN_TOPIC_ID), |name| call.access.topic(&name).err())
+        };
+        Ok(Self(names.into_iter().map(denial).collect()))
+    }
+
+    /// Gives all `count` topics the same error.
+    pub(super) fn all(error: ErrorCode, count: usize) -> Self {
+        Self(vec![Some(error); count])
+    }
+
+    pub(super) fn get(&self, place: usize) -> Option<ErrorCode> {
+        self.0.get(place).copied().flatten()
+    }
+
+    /// Makes the refused topics look absent, so that nothing is done with them.
+    pub(super) fn hide<T: Default>(&self, mut found: Vec<T>) -> Vec<T> {
+        for (topic, _) in found.iter_mut().zip(&self.0).filter(|(_, error)| error.is_some()) {
+            *topic = T::default();
+        }
+        found
     }
 }

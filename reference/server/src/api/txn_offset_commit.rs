@@ -23,13 +23,14 @@ const ABORTABLE_SINCE: i16 = 4;
 const ADDS_SINCE: i16 = 5;
 
 /// Verifies the transaction, and hands the offsets of existing partitions to the group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: TxnOffsetCommitRequest) -> Handled<ResponseAction> {
+pub(super) async fn begin(call: Call<'_>, mut request: TxnOffsetCommitRequest) -> Handled<ResponseAction> {
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: Uuid::ZERO,
         partitions: topic.partitions.iter().map(|partition| partition.partition_index).collect(),
     });
     groups::check_budgets(call.header.api, &request.group_id, &Vec::from_iter(named))?;
+    let denied = take_denied(call, &mut request);
     call.context.state.coordinators.forget_deleted_topics().await?;
     let (image, version) = (call.context.state.coordinators.image(), call.header.version);
     let commit = to_commit(&image, &request);
@@ -62,8 +63,30 @@ pub(super) async fn begin(call: Call<'_>, request: TxnOffsetCommitRequest) -> Ha
             });
             TxnOffsetCommitResponseTopic { partitions: partitions.collect(), name: topic.name }
         });
-        Ok(TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() })
+        Ok(TxnOffsetCommitResponse { topics: topics.chain(denied).collect(), ..Default::default() })
     })
+}
+
+/// Removes the topics for which the client may not commit, and returns their responses.
+fn take_denied(call: Call<'_>, request: &mut TxnOffsetCommitRequest) -> Vec<TxnOffsetCommitResponseTopic> {
+    let whole = call
+        .access
+        .transactional_id(&request.transactional_id)
+        .and_then(|()| call.access.group(&request.group_id));
+    let mut denied = Vec::new();
+    request.topics.retain(|topic| {
+        let Err(error) = whole.and_then(|()| call.access.topic(&topic.name)) else { return true };
+        let partitions = topic.partitions.iter().map(|it| TxnOffsetCommitResponsePartition {
+            partition_index: it.partition_index,
+            error_code: error.0,
+        });
+        denied.push(TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            partitions: partitions.collect(),
+        });
+        false
+    });
+    denied
 }
 
 fn exists(image: &MetadataImage, topic: &str, partition: i32) -> bool {

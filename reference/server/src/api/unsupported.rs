@@ -1,8 +1,7 @@
 //! APIs that are advertised only so that they can be refused, as Kafka does when the feature is off.
 //!
 //! Clients report most missing APIs at once. For the ones here they do not: librdkafka retries a group heartbeat that it cannot send, silently and
-//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection. MirrorMaker 2 skips its ACL
-//! synchronisation on SECURITY_DISABLED, and logs any other failure as an error.
+//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection.
 
 use std::ops::RangeInclusive;
 
@@ -11,26 +10,23 @@ use highwater_wire::codec::{Form, Output, Wire};
 use highwater_wire::frame::Frame;
 use highwater_wire::{ErrorCode, Str};
 
-use super::{ListenerKind, ResponseAction, acls};
+use super::{ListenerKind, ResponseAction};
 
 /// An API whose requests all get the same error.
 pub(super) struct Unsupported {
     pub(super) key: i16,
     pub(super) versions: RangeInclusive<i16>,
-    /// Writes the response after its correlation id, given the version and the request's frame. An error closes the connection.
-    refusal: fn(i16, &Bytes, &mut Output) -> Result<(), String>,
+    /// Writes the response after its correlation id.
+    refusal: fn(&mut Output),
 }
 
 /// Controller listeners have the first [`OF_CONTROLLERS`].
-static APIS: [Unsupported; 6] = [
+static APIS: [Unsupported; 3] = [
     Unsupported { key: 17, versions: 0..=1, refusal: sasl_handshake },
-    Unsupported { key: 29, versions: 1..=3, refusal: acls::describe },
-    Unsupported { key: 30, versions: 1..=3, refusal: acls::create },
-    Unsupported { key: 31, versions: 1..=3, refusal: acls::delete },
     Unsupported { key: 76, versions: 1..=1, refusal: share_group_heartbeat },
     Unsupported { key: 88, versions: 0..=0, refusal: streams_group_heartbeat },
 ];
-const OF_CONTROLLERS: usize = 4;
+const OF_CONTROLLERS: usize = 1;
 
 pub(super) const NO_SHARE_GROUPS: &str = "this broker does not support share groups: use a consumer group";
 
@@ -48,30 +44,26 @@ pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &Bytes) 
     let correlation = frame.get(4..8)?;
     let mut out = Output::frame();
     out.put(correlation);
-    if let Err(reason) = (api.refusal)(version, frame, &mut out) {
-        return Some(ResponseAction::Close(reason));
-    }
+    (api.refusal)(&mut out);
     Some(match out.finish_frame() {
         Ok(pieces) => ResponseAction::Ready(Frame { pieces }),
         Err(error) => ResponseAction::Close(format!("the error response for API {key} has {error}")),
     })
 }
 
-fn sasl_handshake(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
+fn sasl_handshake(out: &mut Output) {
     let mechanisms: Vec<Str> = Vec::new();
     ErrorCode::ILLEGAL_SASL_STATE.0.put(PLAIN, out);
     mechanisms.put(PLAIN, out);
-    Ok(())
 }
 
-fn share_group_heartbeat(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
+fn share_group_heartbeat(out: &mut Output) {
     begin_heartbeat(out, NO_SHARE_GROUPS);
     (-1_i8).put(FLEXIBLE, out); // no assignment
     out.put_varint(0); // tagged fields
-    Ok(())
 }
 
-fn streams_group_heartbeat(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
+fn streams_group_heartbeat(out: &mut Output) {
     begin_heartbeat(out, "this broker does not support streams groups: set group.protocol=classic");
     0_i32.put(FLEXIBLE, out); // acceptable recovery lag
     0_i32.put(FLEXIBLE, out); // task offset interval
@@ -79,7 +71,6 @@ fn streams_group_heartbeat(_: i16, _: &Bytes, out: &mut Output) -> Result<(), St
     0_i32.put(FLEXIBLE, out); // endpoint information epoch
     out.put_varint(0); // no endpoints
     out.put_varint(0); // tagged fields
-    Ok(())
 }
 
 /// The fields with which both heartbeat responses begin.

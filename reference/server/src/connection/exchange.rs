@@ -19,6 +19,7 @@ use super::memory::{MemoryPool, SILENCE_MAX};
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Client, Context, Later, RequestOutcome, ResponseAction};
+use crate::principal::Principal;
 use crate::runtime::Stopped;
 
 /// The maximum number of buffers per vectored write.
@@ -219,7 +220,8 @@ async fn read(
             };
             answers.room().await;
             let timing = RequestTiming::by(&frame);
-            match api::answer_with(context, client, frame, Some(&answers.files)).await {
+            match api::answer_with(context, client, Principal::anonymous(), frame, Some(&answers.files)).await
+            {
                 ResponseAction::Ready(frame) => {
                     timing.answered(context);
                     answers.push(Slot::Ready(frame.pieces));

@@ -64,7 +64,8 @@ impl Coordinators {
     /// Starts the coordinators on the current runtime.
     pub(crate) fn start(node: &NodeHandle, config: &ServerConfig, rules: Rules) -> Self {
         let routes = Arc::new(Routes::new(node, CoordinatorTopic::Offsets));
-        let (published, topics) = watch::channel(Topics::new(config.consumer_groups.clone()));
+        let (published, topics) =
+            watch::channel(Topics::new(config.consumer_groups.clone(), config.authorizer.is_some()));
         let keeper = CoordinatorManager {
             published,
             node: node.clone(),

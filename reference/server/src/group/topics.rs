@@ -24,9 +24,10 @@ pub(super) struct Topics {
 }
 
 impl Topics {
-    pub(super) fn new(settings: ConsumerGroups) -> Self {
+    pub(super) fn new(settings: ConsumerGroups, has_authorizer: bool) -> Self {
         let mut image = MetadataImage::default();
         image.resolve_regex = pattern::matching_topics;
+        image.has_authorizer = has_authorizer;
         image.config = settings.config(&BTreeMap::new(), &BTreeMap::new());
         Self { settings: settings.into(), applied: None, image: image.into() }
     }

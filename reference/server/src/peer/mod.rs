@@ -22,10 +22,6 @@
 //! A connection begins with ApiVersions, so that requests suit an [older release](versions). What Kafka's
 //! leaders leave out of a response is [asked for](bounds), and its controllers are told of
 //! [new disks](directories).
-//!
-//! # Differences from Kafka
-//! - Client requests for the controller are forwarded as the node's own, not in an Envelope, since there are
-//!   no principals.
 
 mod bounds;
 mod brokers;

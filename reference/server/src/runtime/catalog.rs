@@ -1,6 +1,6 @@
 //! The metadata that connections need for each request, without a round trip to the node's task.
 
-use highwater_core::controller::{GROUP_VERSION, INTERNAL_TOPICS, TRANSACTION_VERSION};
+use highwater_core::controller::{GROUP_VERSION, INTERNAL_TOPICS, KeptKind, TRANSACTION_VERSION};
 use highwater_core::{Offset, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
@@ -14,6 +14,9 @@ pub(crate) struct Catalog {
     pub(crate) group_version: i16,
     /// The level of `transaction.version`.
     pub(crate) transaction_version: i16,
+    /// The offset at which the ACLs or quotas last changed.
+    pub(crate) kept_version: Offset,
+    pub(crate) has_quotas: bool,
     /// Id and partition count of the internal topics that exist.
     internal: [Option<(Uuid, usize)>; INTERNAL_TOPICS.len()],
 }
@@ -27,7 +30,14 @@ impl Catalog {
         });
         let [group_version, transaction_version] =
             [GROUP_VERSION, TRANSACTION_VERSION].map(|name| image.features().get(name).copied().unwrap_or(0));
-        Self { applied: node.metadata_applied(), group_version, transaction_version, internal }
+        Self {
+            applied: node.metadata_applied(),
+            group_version,
+            transaction_version,
+            kept_version: node.kept_version(),
+            has_quotas: node.kept().of(KeptKind::ClientQuota).next().is_some(),
+            internal,
+        }
     }
 
     /// Whether this is a partition of an internal topic, whose records clients may not change.

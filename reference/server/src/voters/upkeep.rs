@@ -44,6 +44,7 @@ pub(crate) async fn keep_up(context: Arc<Context>) {
     loop {
         let looked = context.clone();
         let look = context.node.look(move |node| {
+            looked.state.authorizer.observe(node);
             (node.config().quorum_fetch_timeout / 8, due(&looked, node, incarnation, updated))
         });
         let Ok((pause, due)) = look.await else { return };

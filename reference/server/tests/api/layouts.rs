@@ -2,14 +2,13 @@
 
 use highwater_server::Server;
 use highwater_server::config::{NodeFile, Roles, ServerConfig};
-use highwater_wire::frame::Frame;
+use highwater_wire::ErrorCode;
 use highwater_wire::messages::alter_configs::request as replace;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::incremental_alter_configs::request as alter;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::*;
-use highwater_wire::{ErrorCode, Message};
 
 use crate::harness::{SOON, error, with_node};
 use crate::support::{
@@ -20,7 +19,11 @@ use crate::support::{
 type Settings<'a> = &'a [(&'a str, &'a str)];
 
 /// Brokers 1 and 2, followed by this many controllers.
-fn separate(controllers: usize, of_brokers: Settings<'_>, of_controllers: Settings<'_>) -> Vec<Place> {
+pub(crate) fn separate(
+    controllers: usize,
+    of_brokers: Settings<'_>,
+    of_controllers: Settings<'_>,
+) -> Vec<Place> {
     let mut places = places(2 + controllers, &[]);
     let port = |place: &Place, name: &str| place.sockets[name].local_addr().expect("bound").port();
     let voters: Vec<_> = (1..).zip(&places).skip(2).map(|(id, it)| (id, port(it, "CONTROLLER"))).collect();
@@ -49,7 +52,7 @@ fn separate(controllers: usize, of_brokers: Settings<'_>, of_controllers: Settin
 }
 
 /// Starts the nodes, and connects to both brokers.
-async fn serve(places: &[Place]) -> (Vec<Server>, [Connection; 2]) {
+pub(crate) async fn serve(places: &[Place]) -> (Vec<Server>, [Connection; 2]) {
     let servers = serve_all(places).await;
     for server in &servers {
         until("both brokers are known", async || brokers(server).await == 2).await;
@@ -94,7 +97,7 @@ async fn own_settings(connection: &mut Connection) -> Vec<String> {
     own.map(|config| format!("{}={}", config.name, config.value.unwrap_or_default())).collect()
 }
 
-fn set(name: &str, value: &str) -> IncrementalAlterConfigsRequest {
+pub(crate) fn set(name: &str, value: &str) -> IncrementalAlterConfigsRequest {
     let config = alter::AlterableConfig { name: name.into(), config_operation: 0, value: Some(value.into()) };
     let resource =
         alter::AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: vec![config] };
@@ -240,23 +243,6 @@ fn standby_refuses_and_a_broker_follows_the_new_controller() {
     });
 }
 
-/// Sends a request of an API that [`highwater_wire::Api`] lacks. `None` if the connection is closed.
-async fn ask_acls<R: Message, A: Message>(
-    connection: &mut Connection,
-    request: &R,
-    version: i16,
-) -> Option<A> {
-    let mut out = highwater_wire::codec::Output::frame();
-    out.put(&[R::KEY.to_be_bytes(), version.to_be_bytes(), [0, 0], [0, 7], [255, 255]].concat());
-    if R::is_flexible(version) {
-        out.put_varint(0);
-    }
-    request.encode(version, &mut out);
-    connection.write(&Frame { pieces: out.finish_frame().expect("encoded") }.to_bytes()).await;
-    let header = if A::is_flexible(version) { 5 } else { 4 };
-    Some(A::decode(version, connection.frame().await?.slice(header..)).expect("a response"))
-}
-
 #[test]
 fn acls_are_answered_as_without_an_authorizer() {
     with_node(&[], async |server, broker| {
@@ -274,7 +260,7 @@ fn acls_are_answered_as_without_an_authorizer() {
                     permission_type,
                     ..Default::default()
                 };
-                let described: DescribeAclsResponse = ask_acls(c, &filter, version).await.expect("open");
+                let described: DescribeAclsResponse = c.ask(&filter, version).await;
                 assert_eq!(described.error_code, disabled);
                 let acl = create_acls::request::AclCreation {
                     resource_type,
@@ -283,7 +269,7 @@ fn acls_are_answered_as_without_an_authorizer() {
                     ..Default::default()
                 };
                 let request = CreateAclsRequest { creations: vec![acl; 2] };
-                let created: CreateAclsResponse = ask_acls(c, &request, version).await.expect("open");
+                let created: CreateAclsResponse = c.ask(&request, version).await;
                 assert_eq!(created.results.iter().map(|it| it.error_code).collect::<Vec<_>>(), [disabled; 2]);
                 let filter = delete_acls::request::DeleteAclsFilter {
                     resource_type_filter: resource_type,
@@ -292,14 +278,15 @@ fn acls_are_answered_as_without_an_authorizer() {
                     ..Default::default()
                 };
                 let request = DeleteAclsRequest { filters: vec![filter] };
-                let deleted: DeleteAclsResponse = ask_acls(c, &request, version).await.expect("open");
+                let deleted: DeleteAclsResponse = c.ask(&request, version).await;
                 assert_eq!(
                     deleted.filter_results.iter().map(|it| it.error_code).collect::<Vec<_>>(),
                     [disabled]
                 );
             }
             let unknown = DescribeAclsRequest::default();
-            assert_eq!(ask_acls::<_, DescribeAclsResponse>(c, &unknown, 3).await, None);
+            c.send(&unknown, 3).await;
+            assert_eq!(c.frame().await, None);
         }
     });
 }

@@ -1,5 +1,6 @@
 //! Tests of the client APIs, at the wire level over real sockets.
 
+mod acls;
 mod admin;
 mod beside_kafka;
 mod compatibility;
@@ -15,6 +16,7 @@ mod metadata;
 mod names;
 mod offsets;
 mod produce;
+mod quotas;
 mod reading;
 mod starting;
 #[path = "../server/support.rs"]

@@ -36,16 +36,20 @@ fn settings_that_no_listener_uses_are_warned_of_without_their_values() {
 
 #[test]
 fn security_that_is_asked_for_is_never_ignored() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
     let on_zookeeper = "broker.id=1\nzookeeper.connect=localhost\n";
     for (text, reason) in [
         (NODE.replace("CLIENT:PLAINTEXT", "client:sasl_plaintext"), "CLIENT:SASL_PLAINTEXT"),
         (NODE.replace("9093:PLAINTEXT", "9093:SSL"), "CONTROL-9093:SSL"),
         (NODE.replace("listeners=", "listeners=unused://localhost:1,"), "UNUSED:SASL_SSL"),
-        (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "access control is not supported"),
-        (format!("{NODE}\u{feff}authorizer.class.name=Any"), "access control is not supported"),
+        (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "other authorizers are not supported"),
+        (format!("{NODE}\u{feff}authorizer.class.name=Any"), "other authorizers are not supported"),
         (format!("\u{feff}listeners=SSL://:9092\n{on_zookeeper}"), "uses SSL"),
         (format!("{on_zookeeper}zookeeper.ssl.client.enable=true"), "TLS to ZooKeeper"),
         (format!("{on_zookeeper}zookeeper.set.acl=true"), "SASL to ZooKeeper"),
+        (format!("{on_zookeeper}{authorizer}"), "not supported on ZooKeeper"),
+        (format!("{NODE}{authorizer}super.users=User:a;b"), "TYPE:NAME"),
+        (format!("{NODE}{authorizer}allow.everyone.if.no.acl.found=yes"), "true or false"),
     ] {
         let error = read(&text).expect_err(&text);
         assert!(error.contains(reason), "{error}");

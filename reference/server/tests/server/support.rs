@@ -209,7 +209,10 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) async fn open(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).await.expect("a connection");
+        Self::over(TcpStream::connect(address).await.expect("a connection"))
+    }
+
+    pub(crate) fn over(stream: TcpStream) -> Self {
         Self { stream, bytes: BytesMut::new(), correlation: 0 }
     }
 

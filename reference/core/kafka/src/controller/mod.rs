@@ -58,7 +58,7 @@
 //! # Not implemented
 //! - Cordoned directories (KIP-1066).
 //! - Checking feature levels against controller registrations (KIP-919).
-//! - Access control, quotas, SCRAM, delegation tokens, policies.
+//! - Delegation tokens and policies. ACLs, quotas and SCRAM credentials are [`KeptRecords`], which the driver appends.
 //! - Per-broker configuration is stored but does not affect elections. Tiered storage has no configuration.
 //! - As in Kafka, changing min.insync.replicas clears all eligible leader replicas, even for a partition with
 //!   no other candidate.

@@ -132,7 +132,7 @@ use core::time::Duration;
 pub use compat::Effect;
 pub use consumer::{
     Assignor, ConsumerConfig, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse, DescribedConsumer,
-    DescribedConsumerGroup, MetadataImage, RegexResolver, TopicIdPartition,
+    DescribedConsumerGroup, MetadataImage, RegexResolver, TopicFilter, TopicIdPartition,
 };
 use context::{AfterWrite, CoordinatorContext};
 #[cfg(feature = "flaws")]

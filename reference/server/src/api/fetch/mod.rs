@@ -26,14 +26,16 @@ use tokio::time::Instant;
 
 pub(crate) use session::Sessions;
 
+use super::topics::Denials;
 use super::{
     Call, Context, Handled, Later, RequestOutcome, ResponseAction, WRONG_TYPE, answered, cluster, ready,
 };
 use crate::connection::{Files, placeholder};
+use crate::quotas::{CONSUMER_BYTE_RATE, Quota};
 use crate::runtime::{Fetched, Pending, Stopped};
 
 /// The first version that identifies topics by id.
-const IDS_SINCE: i16 = 13;
+pub(super) const IDS_SINCE: i16 = 13;
 /// The first version in which consumers may read from followers (KIP-392).
 const FOLLOWERS_SINCE: i16 = 11;
 /// The first version whose errors include the current leader (KIP-951).
@@ -55,6 +57,10 @@ struct Open {
     read_committed: bool,
     /// Each with its topic id, if the topic exists.
     partitions: Vec<(Key, CachedPartition, Uuid)>,
+    denials: Denials,
+    quota: Option<Quota>,
+    /// Above 0 if the quota was exceeded before this request, which then gets no partitions.
+    throttle_time_ms: i32,
 }
 
 /// Hands a request to the node.
@@ -63,7 +69,9 @@ pub(super) async fn begin(
     request: FetchRequest,
     files: Option<Files>,
 ) -> Handled<ResponseAction> {
-    let Call { context, client, header } = call;
+    let Call { context, client, header, .. } = call;
+    let quota = Quota::wait(call, CONSUMER_BYTE_RATE).await?;
+    let throttle_time_ms = quota.as_ref().map_or(0, |quota| quota.record(0, Instant::now()));
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
         FUTURE_REPLICA => FetchReader::Debug,
@@ -79,22 +87,30 @@ pub(super) async fn begin(
     let sessions = &context.state.sessions;
     let fetch_context =
         sessions.begin(session, uses_ids, request.topics, request.forgotten_topics_data, Instant::now());
-    let fetch_context = match fetch_context {
+    let mut fetch_context = match fetch_context {
         Ok(fetch_context) => fetch_context,
         Err(error) => {
             let response = FetchResponse { error_code: error.0, ..Default::default() };
             return ready::<FetchRequest>(header, &response);
         }
     };
+    if throttle_time_ms > 0 {
+        fetch_context.partitions.clear();
+    }
+    // The session's partitions too, so that a change of the ACLs applies to a consumer that is running.
+    let denials =
+        Denials::of(call, uses_ids, &fetch_context.partitions, |(key, _)| (&key.name, key.topic)).await?;
     let ids = topic_ids(context, uses_ids, &fetch_context.partitions).await?;
+    let ids = denials.hide(ids);
     let partitions: Vec<(Key, CachedPartition, Uuid)> =
         fetch_context.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
     let requested: Vec<FetchPartition> =
         known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
     // Respond at once if the request names an unknown topic.
-    let waits = requested.len() == partitions.len();
+    let waits = requested.len() == partitions.len() && throttle_time_ms == 0;
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
+    let bytes_max = quota.as_ref().map_or(bytes_max, |quota| bytes_max.min(quota.burst_bytes()));
     let fetch = Fetch {
         reader,
         max_wait_ms: if waits { request.max_wait_ms.max(0).unsigned_abs() } else { 0 },
@@ -113,6 +129,9 @@ pub(super) async fn begin(
         listener,
         scope: fetch_context.scope,
         partitions,
+        denials,
+        quota,
+        throttle_time_ms,
     };
     let later: Later = Box::pin(open.answer(pending, files));
     Ok(ResponseAction::Later(later))
@@ -185,6 +204,9 @@ impl Open {
         for (key, wanted, id) in self.partitions {
             let (index, answer) = if id == Uuid::ZERO { None } else { fetched.next() }.unzip();
             let mut data = match answer {
+                None if self.denials.get(answers.len()) == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+                    refused(key.partition, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+                }
                 Some(answer) => data(&key, answer, version, &mut leaders),
                 None if version >= IDS_SINCE => refused(key.partition, ErrorCode::UNKNOWN_TOPIC_ID),
                 None => refused(key.partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -226,6 +248,11 @@ impl Open {
             }
         };
         let mut response = FetchResponse { session_id, responses: by_topic(answers), ..Default::default() };
+        if let Some(quota) = self.quota {
+            let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            let bytes = partitions.filter_map(|data| data.records.as_ref()).map(Bytes::len).sum();
+            response.throttle_time_ms = quota.record(bytes, Instant::now()).max(self.throttle_time_ms);
+        }
         if !leaders.is_empty() {
             let listener = self.listener;
             leaders.sort_unstable();
@@ -242,14 +269,26 @@ impl Open {
     }
 }
 
+/// Gives every partition of a request the same error.
+pub(super) fn refuse_all(request: FetchRequest, error: ErrorCode) -> Vec<FetchableTopicResponse> {
+    let topics = request.topics.into_iter().map(|topic| FetchableTopicResponse {
+        topic: topic.topic,
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.iter().map(|it| refused(it.partition, error)).collect(),
+    });
+    topics.collect()
+}
+
 fn refused(partition_index: i32, error: ErrorCode) -> PartitionData {
     // Null or empty, exactly where Kafka sends each.
     let is_unknown = matches!(error, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let is_denied =
+        matches!(error, ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     PartitionData {
         partition_index,
         error_code: error.0,
         high_watermark: -1,
-        aborted_transactions: is_unknown.then(Vec::new),
+        aborted_transactions: (is_unknown || is_denied).then(Vec::new),
         records: Some(Bytes::new()),
         ..Default::default()
     }

@@ -1,7 +1,8 @@
 //! Requests that the active controller decides.
 //!
 //! A broker sends such a request to the controller's listener as it came, in the client's version, and relays
-//! the response. So the controller's settings and metadata apply, whichever broker was asked. On ZooKeeper the
+//! the response. So the controller's settings and metadata apply, whichever broker was asked. So do its ACLs, if
+//! there is a [`Requester`]. On ZooKeeper the
 //! node forwards the decision instead, because the controller has no listener of its own.
 //!
 //! Before it responds, the broker waits briefly to see the change, so that the client's next request finds it.
@@ -19,6 +20,7 @@ use highwater_wire::frame::Frame;
 use highwater_wire::{ApiRequest, ErrorCode};
 use tokio::time::{Instant, sleep};
 
+use super::requester::{self, Requester};
 use super::{Call, Client, Context, Handled, ListenerKind, controller, forward};
 use crate::runtime::Stopped;
 use crate::translate::rejection;
@@ -142,7 +144,17 @@ async fn send<R: Forwarded>(
     }
     let left = deadline.saturating_duration_since(Instant::now());
     let timeout = left.min(context.config.limits.request_timeout).max(ATTEMPT_TIMEOUT_MIN);
-    let answer = forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, timeout);
+    let answer = async {
+        let Some(requester) = Requester::of(call) else {
+            let answer =
+                forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, timeout);
+            return answer.await.map_err(|why| why.to_string());
+        };
+        match requester::ask(Some(&requester), context, to, request, version, timeout).await {
+            Err(error) if requester::is_transient(&error) => Err(error.message),
+            answer => Ok(answer.unwrap_or_else(|error| request.refused(&error))),
+        }
+    };
     let replaced = async {
         loop {
             sleep(RETRY).await;
@@ -153,7 +165,7 @@ async fn send<R: Forwarded>(
     };
     tokio::select! {
         biased;
-        answer = answer => Ok(answer.map_err(|why| why.to_string())),
+        answer = answer => Ok(answer),
         ended = replaced => ended,
     }
 }

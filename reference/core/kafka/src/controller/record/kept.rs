@@ -1,13 +1,16 @@
-//! Records of Kafka's features that have no effect here: access control, quotas, SCRAM credentials, delegation tokens and the
+//! Records on which no decision of the controller depends: access control, quotas, SCRAM credentials, delegation tokens and the
 //! migration from ZooKeeper. They are validated and kept byte for byte, so that Kafka finds them in our snapshots.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::codec::{DecodeError, Reader, Wire, tagged};
+use super::codec::{DecodeError, Reader, Wire, put_varint, tagged};
 use super::{FRAME_VERSION, MetadataRecord};
 use crate::Uuid;
+
+/// Ends a structure that has no tagged fields.
+const NO_TAGS: u8 = 0;
 
 /// What a [`KeptRecord`] is about, in the order of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -167,7 +170,7 @@ static SCHEMAS: [Schema; 8] = {
     ]
 };
 
-/// A record that Kafka acts on and we only keep.
+/// A record that is kept beside the image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptRecord {
     schema: &'static Schema,
@@ -196,6 +199,31 @@ impl KeptRecord {
         }
     }
 
+    /// The record of this kind that has these fields. Returns `None` if there is none, or Kafka could not read a value.
+    pub fn new(kind: KeptKind, values: Vec<KeptValue>) -> Option<Self> {
+        let schema =
+            SCHEMAS.iter().find(|schema| schema.kind == kind && schema.fields.len() == values.len())?;
+        let mut bytes = Vec::new();
+        for number in [FRAME_VERSION, schema.api_key, 0] {
+            put_varint(number, &mut bytes);
+        }
+        for ((_, kind), value) in schema.fields.iter().zip(&values) {
+            write(*kind, value, &mut bytes)?;
+        }
+        bytes.push(NO_TAGS);
+        Some(Self { schema, values, bytes })
+    }
+
+    /// The framed record.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// The values of its fields, in order.
+    pub fn values(&self) -> &[KeptValue] {
+        &self.values
+    }
+
     /// Its type name in Kafka's schemas.
     pub fn name(&self) -> &'static str {
         self.schema.name
@@ -219,6 +247,35 @@ impl KeptRecord {
     fn removes(&self) -> bool {
         self.schema.removes || self.fields().any(|field| field == ("remove", &KeptValue::Boolean(true)))
     }
+}
+
+fn write(kind: Type, value: &KeptValue, out: &mut Vec<u8>) -> Option<()> {
+    let fits = |text: &String| i16::try_from(text.len()).is_ok();
+    match (kind, value) {
+        (Type::Text, KeptValue::Text(text)) if text.iter().all(fits) => text.put(out),
+        (Type::Texts, KeptValue::Texts(texts)) if texts.iter().all(fits) => texts.put(out),
+        (Type::Int8, KeptValue::Integer(number)) => i8::try_from(*number).ok()?.put(out),
+        (Type::Int32, KeptValue::Integer(number)) => i32::try_from(*number).ok()?.put(out),
+        (Type::Int64, KeptValue::Integer(number)) => number.put(out),
+        (Type::Float, KeptValue::Float(bits)) => bits.cast_signed().put(out),
+        (Type::Boolean, KeptValue::Boolean(value)) => value.put(out),
+        (Type::Bytes, KeptValue::Bytes(bytes)) => {
+            put_varint(u32::try_from(bytes.len() + 1).ok()?, out);
+            out.extend(bytes);
+        }
+        (Type::Id, KeptValue::Id(id)) => id.put(out),
+        (Type::Entity, KeptValue::Entity(parts)) => {
+            put_varint(u32::try_from(parts.len() + 1).ok()?, out);
+            for (kind, name) in parts {
+                name.iter().chain([kind]).all(fits).then_some(())?;
+                kind.put(out);
+                name.put(out);
+                out.push(NO_TAGS);
+            }
+        }
+        _ => return None,
+    }
+    Some(())
 }
 
 fn read(kind: Type, reader: &mut Reader<'_>) -> Result<KeptValue, DecodeError> {
@@ -289,7 +346,8 @@ impl KeptRecords {
         self.latest.values().map(|record| record.bytes.as_slice())
     }
 
-    fn of(&self, kind: KeptKind) -> impl Iterator<Item = &KeptRecord> {
+    /// The records of one kind.
+    pub fn of(&self, kind: KeptKind) -> impl Iterator<Item = &KeptRecord> {
         let from = self.latest.range((kind, Vec::new())..).map(|(_, record)| record);
         from.take_while(move |record| record.schema.kind == kind)
     }

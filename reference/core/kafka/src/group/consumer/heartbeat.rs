@@ -150,6 +150,11 @@ impl ConsumerGroup {
             assignor: request.server_assignor.or(old.assignor),
             classic: None,
         };
+        if let Some(filter) = request.filter.filter(|_| !member.regex.is_empty())
+            && self.filters.insert(member.regex.clone(), filter.clone()) != Some(filter)
+        {
+            self.refreshed = None;
+        }
         let is_changed = self.update_member(context, now, &id, member, request.owned.as_ref());
         let current = self.current(&id);
         let interval = context.image.config_of(&self.id).heartbeat_interval;

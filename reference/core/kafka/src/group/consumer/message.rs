@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::TopicFilter;
 use crate::Uuid;
 use crate::group::assign::TopicPartitions;
 
@@ -43,6 +44,8 @@ pub struct ConsumerGroupHeartbeat {
     pub client_host: String,
     /// The connection that it came on. One that was opened later has a higher number.
     pub connection: u64,
+    /// The topics that the client may describe, if there is an authorizer.
+    pub filter: Option<TopicFilter>,
 }
 
 /// The response to a successful [`ConsumerGroupHeartbeat`].

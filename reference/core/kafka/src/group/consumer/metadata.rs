@@ -2,7 +2,11 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+use core::panic::RefUnwindSafe;
 use core::time::Duration;
 
 use super::TopicIdPartition;
@@ -21,6 +25,8 @@ pub struct MetadataImage {
     pub group_configs: BTreeMap<String, ConsumerConfig>,
     /// Evaluates regular expressions. The default refuses them all.
     pub resolve_regex: RegexResolver,
+    /// Whether a regular expression is resolved only once a heartbeat has brought its [`TopicFilter`].
+    pub has_authorizer: bool,
     topics: BTreeMap<String, (Uuid, i32)>,
     names: BTreeMap<Uuid, String>,
 }
@@ -35,6 +41,7 @@ impl Default for MetadataImage {
             config: ConsumerConfig::default(),
             group_configs: BTreeMap::new(),
             resolve_regex: |_, _| Err("this coordinator has no regular expressions".into()),
+            has_authorizer: false,
             topics: BTreeMap::new(),
             names: BTreeMap::new(),
         }
@@ -72,6 +79,44 @@ impl MetadataImage {
 
     pub(super) fn config_of(&self, group: &str) -> &ConsumerConfig {
         self.group_configs.get(group).unwrap_or(&self.config)
+    }
+}
+
+/// The topics that a member may describe. Its regular expression matches no others.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct TopicFilter {
+    version: Offset,
+    pub(super) allows: Arc<dyn Fn(&str) -> bool + Send + Sync + RefUnwindSafe>,
+}
+
+impl TopicFilter {
+    /// A filter by the ACLs at this offset of the metadata log. Filters of one offset count as equal. `allows` must be pure.
+    pub fn new(
+        version: Offset,
+        allows: impl Fn(&str) -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self { version, allows: Arc::new(allows) }
+    }
+}
+
+impl fmt::Debug for TopicFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TopicFilter").field("version", &self.version).finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for TopicFilter {
+    fn eq(&self, other: &Self) -> bool {
+        self.version == other.version
+    }
+}
+
+impl Eq for TopicFilter {}
+
+impl Hash for TopicFilter {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.version.hash(state);
     }
 }
 

@@ -34,7 +34,7 @@ use alloc::vec::Vec;
 
 use connections::Connections;
 pub use message::*;
-pub use metadata::{Assignor, ConsumerConfig, MetadataImage, RegexResolver};
+pub use metadata::{Assignor, ConsumerConfig, MetadataImage, RegexResolver, TopicFilter};
 use timers::{Timeout, Timers};
 pub(super) use update::Update;
 
@@ -79,6 +79,8 @@ pub(super) struct ConsumerGroup {
 
     timers: Timers,
     connections: BTreeMap<String, Connections>,
+    /// For each regular expression, the filter of the subscriber that was heard last.
+    filters: BTreeMap<String, TopicFilter>,
     /// The version of the metadata that `regexes` and `metadata_hash` reflect.
     refreshed: Option<Offset>,
     /// The changes that are applied but not yet handed to the driver.

@@ -33,11 +33,12 @@ impl ConsumerGroup {
         let used: BTreeSet<&String> = used.collect_tree();
         let unused = self.regexes.keys().filter(|regex| !used.contains(regex));
         let mut changes: Vec<Change> = unused.map(|regex| Change::Regex(regex.clone(), None)).collect();
+        self.filters.retain(|regex, _| used.contains(regex));
         for regex in used {
             let old = self.regexes.get(regex);
             // One that only Kafka could compile keeps the topics that Kafka found.
             if (is_stale || old.is_none())
-                && let Ok(topics) = (image.resolve_regex)(regex, image)
+                && let Some(topics) = self.matching(regex, image)
                 && old.is_none_or(|old| old.topics != topics)
             {
                 let resolved = ResolvedRegex { topics, version: image.version, timestamp: context.wall(now) };
@@ -47,6 +48,16 @@ impl ConsumerGroup {
         let is_changed = !changes.is_empty();
         changes.into_iter().for_each(|change| self.change(change));
         is_changed
+    }
+
+    /// The topics that match and that a subscriber may describe, if that can be told.
+    fn matching(&self, regex: &str, image: &MetadataImage) -> Option<BTreeSet<String>> {
+        let mut topics = (image.resolve_regex)(regex, image).ok()?;
+        if image.has_authorizer {
+            let filter = self.filters.get(regex)?;
+            topics.retain(|name| (filter.allows)(name));
+        }
+        Some(topics)
     }
 
     /// The subscribed topics that exist, with their ids and partition counts.
