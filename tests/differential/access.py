@@ -9,6 +9,7 @@ from coordinator_operations import CoordinatorGenerator
 from layouts import Layout
 from operations import Generator, Operation, Versions
 from protocol import LOCALHOST, Message
+from reassignment_operations import ALTER, ReassignmentGenerator
 from values import GROUPS, TOPICS
 
 TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = 2, 3, 4, 5
@@ -68,6 +69,8 @@ def sequences(layout: Layout, versions: Versions, seed: int) -> Iterator[tuple[s
     of_servers = [Operation(api, oldest.get(api, 0), node="controller") for api in BETWEEN_SERVERS["controller"]]
     of_servers.append(Operation("Fetch", 12, {"ReplicaId": 2, "Topics": [{"Name": "t", "Topic": "t", "Partitions": [{"Partition": 0}]}]}))
     yield "between-servers", [grant(), *(replace(one, source=host) for one in of_servers for host in strangers)]
+    generator = ReassignmentGenerator(layout, versions, seed)
+    yield "reassignments", [grant(), *generator.first_topics(), *(replace(generator.request(ALTER), source=host) for host in HOSTS)]
     hosts = list(HOSTS)
     for first in range(0, len(hosts), 5):
         for make in (Generator, CoordinatorGenerator):
