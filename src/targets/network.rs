@@ -1,6 +1,6 @@
 //! Targets that the suite reaches over Kafka's or ZooKeeper's protocol.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -33,9 +33,16 @@ pub(super) fn add_to(registry: &mut Registry) {
     ));
     registry.add(Kind::new(
         "kafka:HOST:PORT,…",
-        "a running cluster that speaks Kafka's protocol",
+        "a running cluster that speaks Kafka's protocol; for TLS or SASL, kafka:FILE.properties",
         |request| {
             let bootstrap = argument(request, "the broker addresses, such as kafka:127.0.0.1:9092")?;
+            if bootstrap.ends_with(".properties") || Path::new(&bootstrap).is_file() {
+                let read = highwater_tool::client_properties(bootstrap.as_ref(), &mut std::io::stderr());
+                let (servers, connector) = read.map_err(|error| error.to_string())?;
+                return alone(request, move || {
+                    boxed(Reached::secured(&bootstrap, &servers, connector.clone()))
+                });
+            }
             alone(request, move || boxed(Reached::new(&bootstrap)))
         },
     ));

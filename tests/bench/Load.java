@@ -23,6 +23,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * consume BOOTSTRAP RECORDS                   records a second
  * committed BOOTSTRAP                         the number of records that read_committed finds
  * </pre>
+ *
+ * Its arguments are client settings, as KEY=VALUE.
  */
 public class Load {
     static final String TOPIC = "perf";
@@ -30,8 +32,10 @@ public class Load {
     static final int RECORDS_PER_TRANSACTION = 100;
     static final long WAIT_TIMEOUT_S = 300;
     static final Map<String, KafkaProducer<byte[], byte[]>> transactional = new HashMap<>();
+    static final Map<String, Object> settings = new HashMap<>();
 
     public static void main(String[] arguments) throws Exception {
+        for (var argument : arguments) settings.put(argument.split("=", 2)[0], argument.split("=", 2)[1]);
         for (var words = new Scanner(System.in); words.hasNext(); ) {
             String command = words.next(), bootstrap = words.next();
             System.out.println(switch (command) {
@@ -51,8 +55,14 @@ public class Load {
         return (System.nanoTime() - began) / 1e9;
     }
 
+    static Map<String, Object> withSettings(Map<String, Object> properties) {
+        var all = new HashMap<>(settings);
+        all.putAll(properties);
+        return all;
+    }
+
     static KafkaProducer<byte[], byte[]> producer(Map<String, Object> properties) {
-        return new KafkaProducer<>(properties, new ByteArraySerializer(), new ByteArraySerializer());
+        return new KafkaProducer<>(withSettings(properties), new ByteArraySerializer(), new ByteArraySerializer());
     }
 
     static String transactions(String bootstrap, int producers, int seconds) throws Exception {
@@ -106,7 +116,7 @@ public class Load {
     /** Reads from the start until it has this many records or the topic ends, and returns their number. */
     static long read(String bootstrap, String isolation, long records) {
         Map<String, Object> properties = Map.of("bootstrap.servers", bootstrap, "isolation.level", isolation, "auto.offset.reset", "earliest", "fetch.max.wait.ms", 0);
-        try (var consumer = new KafkaConsumer<>(properties, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+        try (var consumer = new KafkaConsumer<>(withSettings(properties), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.assign(consumer.partitionsFor(TOPIC).stream().map(one -> new TopicPartition(TOPIC, one.partition())).toList());
             var ends = consumer.endOffsets(consumer.assignment());
             long found = 0, began = System.nanoTime();

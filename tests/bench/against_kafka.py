@@ -9,7 +9,8 @@ background noise affects both. Each figure is the median of its turns. Failover 
 that retries at once (kafka_wire.py), because real clients wait and back off.
 
 The part `coordinators` measures transactions (Load.java) and rebalances (rebalance/, which needs Go). The part `plain` is a short form of `load` and
-`consuming`, meant for --baseline. In both, Kafka has the JVM settings of its own start script.
+`consuming`, meant for --baseline. The part `tls` is `plain` with TLS for clients and replication; it needs openssl. In these three, Kafka has
+the JVM settings of its own start script.
 
 A run leaves about 100,000 small files in WORK. Remove them, but not just before a run: for five minutes, ext4 inspects every deleted inode when it
 allocates a new one, and file creation then dominates the results.
@@ -34,10 +35,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import kafka_wire
 from launched import TIED
-from launched_cluster import OURS, LaunchedCluster, Probe, fail, note
+from launched_cluster import NODE, OURS, TLS_NODE, LaunchedCluster, Probe, fail, note
 
 HERE = pathlib.Path(__file__).resolve().parent
-PARTS = ["load", "consuming", "coordinators", "fail-over", "partitions"]
+PARTS = ["load", "consuming", "tls", "coordinators", "fail-over", "partitions"]
 ARGUMENTS = argparse.ArgumentParser()
 ARGUMENTS.add_argument("highwater")
 ARGUMENTS.add_argument("lib", type=os.path.abspath)
@@ -76,6 +77,8 @@ TRANSACTIONS_WARM_S = (6 if QUICK else 330) if ARGUMENTS.warm_up is None else AR
 PROTOCOLS, GROUP_PARTITIONS = ["classic", "consumer"], 200
 # With the default of 5 s, a rebalance would measure only that. For the same reason neither system waits a second between two assignments.
 HEARTBEATS = ["group.consumer.heartbeat.interval.ms=100", "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.assignment.interval.ms=0"]
+KEYSTORE = ARGUMENTS.work / "keystore.pem"
+TRUST = ["ssl.truststore.type=PEM", f"ssl.truststore.location={KEYSTORE}"]
 
 # The unit of each figure.
 UNITS = {
@@ -103,6 +106,7 @@ UNITS = {
     },
     **{f"100 members, {protocol} protocol, {what}": "ms" for protocol in PROTOCOLS for what in ("all join", "one leaves or joins")},
     **{f"plain {who}{what}": unit for who in ("producer", "consumer", "raw reader") for what, unit in [("", "records/s"), (", processor time a million records", "s")]},
+    **{f"tls {who}{what}": unit for who in ("producer", "consumer") for what, unit in [("", "records/s"), (", processor time a million records", "s")]},
     "start to the first acknowledged record": "s",
     "memory of a node, idle": "MB",
     "memory of a node, at half of Kafka's acks=all": "MB",
@@ -147,7 +151,8 @@ class Cluster(LaunchedCluster):
             commands, settings = OURS, ARGUMENTS.set
         highwater = ARGUMENTS.baseline if name == "baseline" else ARGUMENTS.highwater
         settings = settings + HEARTBEATS * (purpose == "coordinators")
-        super().__init__(name, highwater, ARGUMENTS.work / f"{STARTED}-{name}-{purpose}", commands, settings)
+        settings += [*TRUST, "ssl.keystore.type=PEM", f"ssl.keystore.location={KEYSTORE}"] * (purpose == "tls")
+        super().__init__(name, highwater, ARGUMENTS.work / f"{STARTED}-{name}-{purpose}", commands, settings, TLS_NODE if purpose == "tls" else NODE)
 
     def __exit__(self, *_):
         super().__exit__()
@@ -296,10 +301,11 @@ def with_java_client(figures, purpose, partitions):
     """Starts the systems and Load.java. Gives the clusters, and a function that runs a command of Load.java on one."""
     with contextlib.ExitStack() as stack:
         command = [*TIED, *JAVA, "-Xms512m", "-Xmx512m", "-Dlog4j2.level=OFF", HERE / "Load.java"]
+        command += ["security.protocol=SSL", "ssl.cipher.suites=TLS_AES_256_GCM_SHA384", *TRUST] * (purpose == "tls")
         client = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
 
         def ask(verb, cluster, *numbers):
-            print(verb, cluster.hosts(), *numbers, file=client.stdin, flush=True)
+            print(verb, cluster.tls_hosts() if purpose == "tls" else cluster.hosts(), *numbers, file=client.stdin, flush=True)
             return [float(word) for word in client.stdout.readline().split()] or fail(f"{cluster.name}: Load.java failed in {verb}")
 
         clusters = [stack.enter_context(Cluster(name, purpose)) for name in figures]
@@ -315,10 +321,17 @@ def in_turn(index):
     return [(index + place) % 3 + 1 for place in range(3)]
 
 
-def plain(figures):
+def tls(figures: dict[str, Figures]) -> None:
+    """`plain` with a self-signed certificate."""
+    ARGUMENTS.work.mkdir(parents=True, exist_ok=True)
+    KEYSTORE.write_text(run("openssl req -x509 -newkey rsa:2048 -nodes -keyout - -subj /CN=node -addext subjectAltName=IP:127.0.0.1".split()))
+    plain(figures, "tls")
+
+
+def plain(figures, part="plain"):
     """Producing with the client's defaults, and consuming. The first turn warms up, and the order alternates."""
     records = RECORDS["all"]
-    with with_java_client(figures, "plain", 1) as (clusters, ask):
+    with with_java_client(figures, part, 1) as (clusters, ask):
         steps = [
             ("producer", 1, lambda cluster: ask("produce", cluster, records)[0]),
             ("consumer", 3, lambda cluster: ask("consume", cluster, records)[0]),
@@ -328,12 +341,12 @@ def plain(figures):
             clusters.reverse()
             for cluster in clusters:
                 note(f"{cluster.name}, turn {turn} of {TURNS}")
-                for who, passes, step in steps:
+                for who, passes, step in steps[:2] if part == "tls" else steps:
                     before = cluster.processor_s()
                     rate = statistics.harmonic_mean([step(cluster) for _ in range(passes)])
                     if turn:
-                        figures[cluster.name].note(f"plain {who}", rate)
-                        figures[cluster.name].note(f"plain {who}, processor time a million records", (cluster.processor_s() - before) * 1e6 / records / passes)
+                        figures[cluster.name].note(f"{part} {who}", rate)
+                        figures[cluster.name].note(f"{part} {who}, processor time a million records", (cluster.processor_s() - before) * 1e6 / records / passes)
 
 
 def coordinators(figures):
@@ -463,7 +476,7 @@ def main():
     if unknown := set(parts) - {*PARTS, "plain"}:
         fail(f"--parts: found {', '.join(unknown)}, expected any of {', '.join(PARTS)}, plain")
     half = load(figures) if "load" in parts else None
-    for measure in (consuming, plain, coordinators):
+    for measure in (consuming, plain, tls, coordinators):
         if measure.__name__ in parts:
             measure(figures)
     for part, measure in [("fail-over", fail_over), ("partitions", many_partitions)]:

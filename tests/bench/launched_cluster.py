@@ -2,6 +2,7 @@
 
 # mypy: allow-untyped-calls
 
+import re
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -49,6 +50,14 @@ controller.quorum.fetch.timeout.ms=2000
 each = "{{id}}@{{host}}:{{port.controller}}"
 """
 
+# The same with TLS for the load and for replication. The probes keep their listener.
+TLS_NODE = (
+    NODE.replace('"controller"]', '"controller", "tls"]')
+    .replace("listeners=", "listeners=SSL://{{host}}:{{port.tls}},")
+    .replace("protocol.map=", "protocol.map=SSL:SSL,")
+    .replace("listener.name=PLAINTEXT", "listener.name=SSL")
+)
+
 
 def fail(what: str) -> NoReturn:
     raise SystemExit(f"FAILED: {what}")
@@ -61,13 +70,18 @@ def note(what: str) -> None:
 class LaunchedCluster(Launched):
     """Three combined nodes of one system."""
 
-    def __init__(self, name: str, highwater: str, work: Path, commands: Commands, settings: list[str]) -> None:
+    def __init__(self, name: str, highwater: str, work: Path, commands: Commands, settings: list[str], node: str = NODE) -> None:
         self.name, self.work = name, work
         storage, broker = commands
         properties = "{{dir}}/server.properties"
         setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
-        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{NODE}"
+        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{node}"
         super().__init__(highwater, work, launch_file, settings)
+
+    def tls_hosts(self) -> str:
+        """The addresses of the listeners that TLS_NODE adds."""
+        files = "".join(path.read_text() for path in self.work.rglob("server.properties"))
+        return ",".join(re.findall(r"^listeners=SSL://([^,]+)", files, re.MULTILINE)) or fail(f"{self.name}: no node has TLS")
 
     def start_all(self) -> float:
         """Starts the nodes and returns the seconds until the first record is acknowledged with acks=all."""

@@ -172,12 +172,11 @@ class Confluent(unittest.TestCase):
         successor.commit_transaction(WAIT_TIMEOUT)
         self.assertEqual(receive(self.consumer()).value(), b"successor")
 
-    def test_there_are_no_acls_and_scram_is_refused(self) -> None:
+    def test_there_are_no_acls_and_no_scram_credentials(self) -> None:
         anything = (admin.ResourceType.ANY, None, admin.ResourcePatternType.ANY, None, None, admin.AclOperation.ANY, admin.AclPermissionType.ANY)
         # librdkafka drops the response's SECURITY_DISABLED.
         self.assertEqual(self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(WAIT_TIMEOUT), [])
-        with self.assertRaisesRegex(KafkaException, "not supported"):
-            self.admin.describe_user_scram_credentials().result(WAIT_TIMEOUT)
+        self.assertEqual(self.admin.describe_user_scram_credentials().result(WAIT_TIMEOUT), {})
 
 
 if __name__ == "__main__":

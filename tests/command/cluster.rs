@@ -20,7 +20,7 @@ use highwater_wire::messages::create_topics::request::CreatableTopic;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{command, contains, ends, prints, text};
+use crate::support::{command, contains, ends, fed, prints, text};
 
 /// The timeout for every wait.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -466,4 +466,55 @@ fn nonsense_for_a_zookeeper_of_its_own_is_refused_before_anything_starts() {
     prints(2, "cluster --zookeeper nonsense", &["HOST:PORT"]);
     prints(2, "cluster --zookeeper 127.0.0.1:1 --ensemble 3", &["--ensemble"]);
     ends(2, &["cluster", "--ensemble", "3"]);
+}
+
+#[test]
+fn secure_cluster_replicates_for_its_users_only_and_stays_secure() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (admin, guest) =
+        (directory.path().join("security/client.properties"), directory.path().join("guest"));
+    let authorizer =
+        "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let mut cluster = Running::start(directory.path(), &["--secure", "--nodes", "2", authorizer], 2);
+    let address = cluster.addresses[0].to_string();
+    let tool = |settings: &Path, line: &str, input: &str| {
+        let mut command = command(&Vec::from_iter(line.split(' ')));
+        text(&fed(command.args(["--bootstrap-server", &address, "--command-config"]).arg(settings), input))
+    };
+    let password = std::fs::read_to_string(admin.with_file_name("password")).expect("a password");
+    let settings = std::fs::read_to_string(&admin).expect("settings");
+    std::fs::write(&guest, settings.replace("admin\"", "guest\"")).expect("written");
+    contains(&tool(&guest, "topics --list", ""), &["SASL_AUTHENTICATION_FAILED"]);
+    tool(
+        &admin,
+        &format!("configs --alter --user guest --add-config SCRAM-SHA-512=[password={password}]"),
+        "",
+    );
+    contains(
+        &tool(
+            &admin,
+            "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=2",
+            "",
+        ),
+        &["Created"],
+    );
+    // Without TLS, a record of this size would be sent from its file.
+    let record = "x".repeat(600_000) + "\n";
+    assert_eq!(tool(&admin, "produce --topic t", &record), "");
+    assert!(
+        tool(&admin, "consume --topic t --partition 0 --offset 0 --max-messages 1", "").starts_with(&record)
+    );
+    until("the guest is let in, and sees nothing", || {
+        tool(&guest, "topics --list", "").trim().is_empty().then_some(())
+    });
+    contains(&cluster.errors(), &["security/client.properties"]);
+    let logs = [1, 2].map(|node| {
+        std::fs::read_to_string(directory.path().join(format!("node-{node}.log"))).expect("a log")
+    });
+    assert!(!(cluster.errors() + &logs.concat()).contains(&password));
+    cluster.order(&["kill", "1"]);
+    cluster.order(&["kill", "2"]);
+    drop(cluster);
+    cluster = Running::start(directory.path(), &[], 2);
+    assert_eq!(tool(&guest, "topics --list", ""), "t\n", "{}", cluster.errors());
 }

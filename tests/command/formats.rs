@@ -146,6 +146,18 @@ fn node_with_acls_and_quotas_opens() {
 }
 
 #[test]
+fn node_with_scram_credentials_opens() {
+    let sample = Sample::of_version(10, "scram");
+    let broker = sample.serve("broker server.properties");
+    let line = "configs --describe --entity-type users --command-config client.properties --bootstrap-server";
+    let users = sample.run(0, &format!("{line} {}", broker.address));
+    assert_eq!(
+        users,
+        "SCRAM credential configs for user-principal 'ann' are SCRAM-SHA-512=iterations=4096\n"
+    );
+}
+
+#[test]
 fn controller_finds_the_voters_in_its_snapshot_and_its_log() {
     let sample = Sample::of_version(4, "voters");
     let controller = sample.serve("broker two.properties --override listeners=CONTROLLER://127.0.0.1:0");

@@ -21,7 +21,7 @@ INVALID_REQUEST, MEMBER_ID_REQUIRED = 42, 79
 # Kafka 3 on ZooKeeper serves these only on its controller.
 FOR_CONTROLLER = {"CreateTopics", "DeleteTopics", "CreatePartitions", "ElectLeaders", "ListPartitionReassignments"}
 CHANGES_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "UpdateFeatures", "UnregisterBroker"}
-CHANGES_METADATA |= {"CreateAcls", "DeleteAcls", "AlterClientQuotas"}
+CHANGES_METADATA |= {"CreateAcls", "DeleteAcls", "AlterClientQuotas", "AlterUserScramCredentials"}
 READS_REPLICAS = {"Fetch", "ListOffsets", "DescribeLogDirs", "DescribeProducers", "OffsetForLeaderEpoch"}
 RECENT_AGE_MS = 60_000
 
@@ -83,7 +83,7 @@ class Driver(Settler):
         return {listed["GroupId"] for listed, committed in self.groups() if committed["Topics"] or listed["ProtocolType"]}
 
     def reset(self, now_ms: int) -> None:
-        """Deletes all topics, groups, quotas and ACLs, which is much cheaper than a new cluster."""
+        """Deletes all topics, groups, quotas, credentials and ACLs, which is much cheaper than a new cluster."""
         self.start_stopped()
         if any(one["LeaderId"] != one["ReplicaNodes"][0] for _, one in self.partitions()):
             self.elect_preferred()
@@ -102,6 +102,8 @@ class Driver(Settler):
         if self.layout.controllers and (quotas := self.ask("DescribeClientQuotas", 1, {})["Entries"]):
             entries = [one | {"Ops": [value | {"Remove": True} for value in one["Values"]]} for one in quotas]
             answers.append(self.ask("AlterClientQuotas", 1, {"Entries": entries}))
+        for user in self.ask("DescribeUserScramCredentials", 0, {})["Results"] if self.layout.controllers else []:
+            answers += [self.ask("AlterUserScramCredentials", 0, {"Deletions": [one | {"Name": user["User"]}]}) for one in user["CredentialInfos"]]
         if self.layout is AUTHORIZER:
             # Those of User:ANONYMOUS are the same in every sequence.
             every = {"ResourceTypeFilter": 1, "ResourceNameFilter": None, "PatternTypeFilter": 1, "HostFilter": None, "Operation": 1, "PermissionType": 1}

@@ -109,6 +109,9 @@ class Generator:
             "DescribeClientQuotas": (0, lambda: {"Components": self.quota_entity(), "Strict": self.chance(0.3)}),
             "AlterClientQuotas": (0, self.alter_client_quotas),
             "SaslHandshake": (1, lambda: {"Mechanism": self.pick("PLAIN", "")}),
+            "SaslAuthenticate": (0, lambda: {"AuthBytes": "x"}),
+            "DescribeUserScramCredentials": (0, lambda: {"Users": self.pick(None, [], self.some(self.credential), self.some(self.credential))}),
+            "AlterUserScramCredentials": (0, lambda: {"Deletions": self.pick([], self.some(self.credential)), "Upsertions": self.some(self.credential)}),
             "StreamsGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger"}),
             "ShareGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
         }
@@ -376,6 +379,12 @@ class Generator:
             "ResourceType": kind, "ResourceName": name, "ResourcePatternType": pattern, "Principal": "User:a", "Host": "*",
             "ResourceTypeFilter": kind, "ResourceNameFilter": self.pick(name, None), "PatternTypeFilter": pattern, "PrincipalFilter": None, "HostFilter": "*",
             "Operation": self.mostly(3, 0, 1), "PermissionType": self.mostly(3, 0, 2),
+        }
+
+    def credential(self) -> Message:
+        return {
+            "Name": self.mostly(self.pick("a", "b", "c,=é"), ""), "Mechanism": self.mostly(self.pick(1, 2), 0, 3),
+            "Iterations": self.mostly(self.pick(4096, 16384), 4095, 16385, -1), "Salt": self.mostly("salt", ""), "SaltedPassword": "salted",
         }
 
     def quota_entity(self) -> list[Message]:

@@ -195,7 +195,7 @@ def hand_over(node: Node, release: tuple[int, ...]) -> None:
     expect("folders marked for deletion, and strays", node.folders("*-delete") + node.folders("*-stray"), [])
     if not node.on_zookeeper:
         warnings = [line for line in (node.work / "highwater.txt").read_text().splitlines() if "NOT ENFORCED" in line]
-        expect(f"the number of warnings in {warnings}", len(warnings), 1 + has_scram)
+        expect(f"the number of warnings in {warnings}", len(warnings), 1)
         expect("there is a snapshot", bool(node.folders(f"{METADATA}/*.checkpoint")), True)
     node.save("highwater")
 
@@ -218,8 +218,6 @@ def plain_in_b(node: Node) -> Path:
 
 def lose_metadata(node: Node) -> None:
     shutil.rmtree(node.home / "a" / METADATA)
-    # Highwater does not begin a new log from a file that has SCRAM credentials.
-    (node.home / "a" / "bootstrap.checkpoint").unlink()
 
 
 def lose_partition(node: Node) -> None:

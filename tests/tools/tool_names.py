@@ -60,8 +60,6 @@ class Names:
         for name in sorted(names):
             if name == "--delete-config" and path == ["topics"]:
                 result = self.online("topics", name, "x")
-            elif name == "--add-scram":
-                result = self.format(name, "x")
             elif (path[0], name) in self.listed or not any(other.startswith(name) for other in shown):
                 result = self.tools.ours([*path, name])
             else:
@@ -94,9 +92,8 @@ class Names:
 
     def properties(self) -> Iterator[str]:
         file = self.node.home / "client.properties"
-        choices = ["security.protocol=SSL", "security.protocol=SASL_SSL", "security.protocol=SASL_PLAINTEXT"]
         for tool, kind, more in [("topics", "admin", []), ("produce", "producer", []), ("consume", "consumer", ["group.protocol=consumer"])]:
-            for name in self.tools.names[kind] + choices + more:
+            for name in self.tools.names[kind] + more:
                 # A tool that refuses the value knows the name.
                 file.write_text(name if "=" in name else f"{name}=1")
                 yield from self.judge(CLIENT, name, self.online(tool, "--command-config", str(file)))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_client::{ClientError, ClusterConfig, Connection};
+use highwater_client::{ClientError, ClusterConfig, Connection, Connector};
 use highwater_conformance_suite::scenario::{Member, ScenarioKind};
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
@@ -226,7 +226,9 @@ impl Builder for Started {
 /// An existing cluster that the suite does not manage: `kafka:HOST:PORT,…`. Its nodes are n1, n2, … in id
 /// order.
 pub struct Reached {
-    bootstrap: String,
+    /// What follows `kafka:`.
+    argument: String,
+    connector: Connector,
     places: BTreeMap<i32, Place>,
     has_eligible_leaders: bool,
 }
@@ -237,14 +239,27 @@ impl Reached {
     /// # Errors
     /// If none responds. The message gives the addresses and causes.
     pub fn new(bootstrap: &str) -> Result<Self, Fault> {
+        Self::secured(bootstrap, bootstrap, Connector::default())
+    }
+
+    /// Like [`Reached::new`], with TLS or SASL. The target is named `kafka:ARGUMENT`.
+    ///
+    /// # Errors
+    /// As for [`Reached::new`].
+    pub fn secured(argument: &str, bootstrap: &str, connector: Connector) -> Result<Self, Fault> {
         let broken = |error: ClientError| Fault::Broken(error.to_string());
-        let places = ClusterConfig::new(bootstrap).map_err(broken)?.bootstrap;
+        let places = ClusterConfig::secured(bootstrap, &connector).map_err(broken)?.bootstrap;
         let runtime = runtime(&mut tokio::runtime::Builder::new_current_thread())?;
         let mut causes = Vec::new();
         for place in &places {
-            match runtime.block_on(look(place)) {
+            match runtime.block_on(look(place, &connector)) {
                 Ok((places, has_eligible_leaders)) if !places.is_empty() => {
-                    return Ok(Self { bootstrap: bootstrap.to_owned(), places, has_eligible_leaders });
+                    return Ok(Self {
+                        argument: argument.to_owned(),
+                        connector,
+                        places,
+                        has_eligible_leaders,
+                    });
                 }
                 Ok(_) => causes.push(format!("{place} reports no brokers")),
                 Err(error) => causes.push(error.to_string()),
@@ -257,12 +272,13 @@ impl Reached {
 /// Returns the brokers that one broker lists, and whether the cluster has eligible leader replicas. A
 /// broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
 /// host.
-async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
-    let connection = Connection::open(place, &connection_config(RESPONSE_TIMEOUT)).await?;
+async fn look(place: &str, connector: &Connector) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
+    let connection = Connection::open_secured(place, &connection_config(RESPONSE_TIMEOUT), connector).await?;
     let request =
         MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
     let brokers = connection.ask(&request).await?.brokers.into_iter();
-    let controllers = controllers(&connection).await?;
+    // A secured cluster's controllers are not for clients.
+    let controllers = if connector.is_plaintext() { controllers(&connection).await? } else { Vec::new() };
     let brokers = brokers.map(|broker| {
         let port = u16::try_from(broker.port).unwrap_or(0);
         let listeners = controllers.iter().filter(|node| node.node_id == broker.node_id);
@@ -286,7 +302,7 @@ async fn controllers(connection: &Connection) -> Result<Vec<Node>, ClientError> 
 
 impl Builder for Reached {
     fn name(&self) -> String {
-        format!("kafka:{}", self.bootstrap)
+        format!("kafka:{}", self.argument)
     }
 
     fn workload(
@@ -295,7 +311,7 @@ impl Builder for Reached {
         request: &WorkloadRequest<'_>,
     ) -> Result<WorkloadReport, Fault> {
         let addresses = self.places.iter().map(|(id, place)| (*id, place.broker_address()));
-        workload::run(&Clusters::Brokers(addresses.collect()), about, request)
+        workload::run(&Clusters::Brokers(addresses.collect(), self.connector.clone()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
@@ -310,9 +326,9 @@ impl Builder for Reached {
             return Err(Fault::Unsupported(format!("{requested} nodes: the cluster has {found}")));
         }
         let clients = ClientSettings::of_external_system(setup, "cluster")?;
-        Ok(Box::new(
-            Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients),
-        ))
+        let mut wire = Wire::new(&self.places);
+        wire.connector = self.connector.clone();
+        Ok(Box::new(Cluster::new(wire, None, ReusableNodes::default())?.with_clients(clients)))
     }
 }
 

@@ -136,7 +136,14 @@ impl Wire {
                 let sent = async {
                     let connection = match held.take().filter(|(to, held)| *to == node && !held.is_closed()) {
                         Some((_, connection)) => connection,
-                        None => Connection::open(&address, &connection_config(left.min(CONNECT))).await?,
+                        None => {
+                            Connection::open_secured(
+                                &address,
+                                &connection_config(left.min(CONNECT)),
+                                &self.connector,
+                            )
+                            .await?
+                        }
                     };
                     let draft = Draft { value, time: now(), padding, is_keyed, producer: None };
                     send(&held.insert((node, connection)).1, topic, acks, &draft, left).await

@@ -42,7 +42,7 @@
 //! # Not implemented
 //! - Observing the metadata quorum's log. Quorum scenarios are therefore skipped, and are played on the cores
 //!   step by step instead.
-//! - Broker-only and controller-only nodes, TLS and SASL, and IPv6 within namespaces.
+//! - Broker-only and controller-only nodes, TLS and SASL on nodes that the suite starts, and IPv6 within namespaces.
 //! - Windows and macOS. Signals, namespaces and guards are Linux-specific.
 
 mod adapted;

@@ -233,7 +233,7 @@ impl Wire {
         let request = metadata_request(topic, self.settings.auto_create);
         match self.settings.trailing_bytes {
             0 => self.ask(node, &request).await.map_err(Fault::from),
-            count => crate::trailing::ask(&self.address(node)?, &request, count).await,
+            count => crate::trailing::ask(&self.address(node)?, &self.connector, &request, count).await,
         }
     }
 

@@ -55,7 +55,12 @@ impl Wire {
 
     /// Uses a new connection, because a change takes longer than the timeout of the cached ones.
     async fn ask_for_change<R: ApiRequest>(&mut self, at: Member, request: &R) -> Result<R::Response, Fault> {
-        let connection = Connection::open(&self.address(at)?, &connection_config(ATTEMPT + GRACE)).await;
+        let connection = Connection::open_secured(
+            &self.address(at)?,
+            &connection_config(ATTEMPT + GRACE),
+            &self.connector,
+        )
+        .await;
         let connection = connection.map_err(|error| Fault::Refused(error.to_string()))?;
         connection.ask(request).await.map_err(|error| NoResponse::Asking(error).into())
     }

@@ -17,7 +17,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_client::{ClientError, Connection, ConnectionConfig};
+use highwater_client::{ClientError, Connection, ConnectionConfig, Connector};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::{PartitionView, ReplicaView};
@@ -87,6 +87,7 @@ pub(crate) struct Wire {
     /// The nodes that are running and not paused. Set before each operation that may use any node.
     pub(crate) awake: Vec<Member>,
     pub(crate) settings: ClientSettings,
+    pub(crate) connector: Connector,
     pub(crate) dialect: Dialect,
     /// The leader counts by topic, used if Metadata has no leader epochs.
     leaders: BTreeMap<String, LeaderCount>,
@@ -261,6 +262,7 @@ impl Wire {
         node: Member,
         listener: Listener,
     ) -> Result<Connection, NoResponse> {
+        let connector = self.connector.clone();
         let connections = self.connections(node)?;
         let (held, place) = match listener {
             Listener::Broker => (&mut connections.broker, Some(connections.place.broker_address())),
@@ -271,7 +273,8 @@ impl Wire {
             return Ok(connection.clone());
         }
         let began = Instant::now();
-        let opened = Connection::open(&place, &connection_config(connections.timeout)).await;
+        let opened =
+            Connection::open_secured(&place, &connection_config(connections.timeout), &connector).await;
         if opened.is_err() && listener == Listener::Broker && began.elapsed() >= connections.timeout {
             connections.timeout = (2 * connections.timeout).min(RESPONSE_TIMEOUT);
         }

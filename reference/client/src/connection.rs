@@ -22,7 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use highwater_net::{OwnedReadHalf, OwnedWriteHalf, TcpStream};
+use highwater_net::TcpStream;
+use highwater_security::sasl::Session;
+use highwater_security::{Connector, OwnedReadHalf, OwnedWriteHalf, Stream, looks_like_tls};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{correlation_of, decode_response};
 use highwater_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
@@ -145,6 +147,8 @@ struct Shared {
     waiting: Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>,
     why: Mutex<Option<String>>,
     ended: AtomicBool,
+    /// Whether TLS ended it. In version 1.3, a client hears that its certificate is refused only when it reads.
+    is_denied: AtomicBool,
     end: Notify,
 }
 
@@ -194,19 +198,33 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unreachable`] if that fails or times out.
     pub async fn open(place: &str, config: &ConnectionConfig) -> Result<Self, ClientError> {
-        Self::open_with(place, config, SocketBuffers::default()).await
+        Self::open_secured(place, config, &Connector::default()).await
+    }
+
+    /// Like [`Connection::open`], with TLS or SASL. A session is renewed before it expires.
+    ///
+    /// # Errors
+    /// Also [`ClientError::Invalid`], which is not retried, if either side refuses the other's credentials.
+    pub async fn open_secured(
+        place: &str,
+        config: &ConnectionConfig,
+        connector: &Connector,
+    ) -> Result<Self, ClientError> {
+        Self::open_with(place, config, SocketBuffers::default(), connector).await
     }
 
     pub(crate) async fn open_with(
         place: &str,
         config: &ConnectionConfig,
         buffers: SocketBuffers,
+        connector: &Connector,
     ) -> Result<Self, ClientError> {
         let unreachable = |because: String| ClientError::Unreachable { place: place.to_owned(), because };
-        let opened = timeout(config.connect_timeout, Self::connect(place, config, buffers)).await;
+        let opened =
+            timeout(config.connect_timeout, Box::pin(Self::connect(place, config, buffers, connector))).await;
         match opened {
             Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(because)) => Err(unreachable(because)),
+            Ok(Err(error)) => Err(error),
             Err(_) => {
                 Err(unreachable(format!("no response within {} ms", config.connect_timeout.as_millis())))
             }
@@ -215,22 +233,35 @@ impl Connection {
 
     /// Connects, falling back to ApiVersions v0, which all brokers support. Given a version that is too new,
     /// some brokers hang up or respond in a nonstandard format.
-    async fn connect(place: &str, config: &ConnectionConfig, buffers: SocketBuffers) -> Result<Self, String> {
-        let stream = async || buffers.connect(place).await.map_err(|error| error.to_string());
-        match Self::negotiate(place, config, stream().await?, *ApiVersionsRequest::VERSIONS.end()).await {
-            Err(first) => Self::negotiate(place, config, stream().await?, 0).await.map_err(|_| first),
-            opened => opened,
+    async fn connect(
+        place: &str,
+        config: &ConnectionConfig,
+        buffers: SocketBuffers,
+        connector: &Connector,
+    ) -> Result<Self, ClientError> {
+        let unreachable = |because: String| ClientError::Unreachable { place: place.to_owned(), because };
+        let host = place.rsplit_once(':').map_or(place, |(host, _)| host);
+        let stream = async || {
+            let socket = buffers.connect(place).await.map_err(|error| unreachable(error.to_string()))?;
+            connector.secure(socket, host).await.map_err(|error| match error.kind() {
+                std::io::ErrorKind::PermissionDenied => ClientError::Invalid(format!("{place}: {error}")),
+                _ => unreachable(error.to_string()),
+            })
+        };
+        let line = start(place, config, stream().await?);
+        let shared = line.shared.clone();
+        match Self::negotiate(line, *ApiVersionsRequest::VERSIONS.end()).await {
+            Err(_) if shared.is_denied.load(Ordering::SeqCst) => {
+                Err(ClientError::Invalid(format!("{place}: {}", shared.why())))
+            }
+            Err(first) => Self::negotiate(start(place, config, stream().await?), 0)
+                .await
+                .map_err(|_| unreachable(first)),
+            Ok(opened) => Ok(opened),
         }
     }
 
-    async fn negotiate(
-        place: &str,
-        config: &ConnectionConfig,
-        stream: TcpStream,
-        newest: i16,
-    ) -> Result<Self, String> {
-        stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        let line = start(place, config, stream);
+    async fn negotiate(line: Arc<Line>, newest: i16) -> Result<Self, String> {
         let request = api_versions();
         let ask = async |version: i16| {
             let answer: PendingResponse<ApiVersionsRequest> =
@@ -458,10 +489,12 @@ impl<R: ApiRequest> PendingResponse<R> {
 }
 
 /// Starts the writer and reader tasks.
-fn start(place: &str, config: &ConnectionConfig, stream: TcpStream) -> Arc<Line> {
+fn start(place: &str, config: &ConnectionConfig, mut stream: Stream) -> Arc<Line> {
     let (queue, outgoing) = mpsc::channel(QUEUE_MAX);
     let shared = Arc::new(Shared::default());
-    let (read, write) = stream.into_split();
+    let session = stream.session.take();
+    let (read, mut write) = stream.into_split();
+    write.session = session;
     let (writer, reader) = (Arc::clone(&shared), Arc::clone(&shared));
     let frame_bytes_max = config.frame_bytes_max;
     tokio::spawn(async move {
@@ -496,6 +529,11 @@ async fn ended(shared: &Shared) {
 
 async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf, shared: &Shared) -> String {
     while let Some(request) = outgoing.recv().await {
+        if let Some(session) = write.session.take_if(|session| session.is_due())
+            && let Err(error) = Box::pin(renew(session, &mut write, shared)).await
+        {
+            return format!("authenticating again: {error}");
+        }
         let queued =
             request.state.compare_exchange(state::QUEUED, state::LEFT, Ordering::SeqCst, Ordering::SeqCst);
         if queued.is_err() {
@@ -504,10 +542,8 @@ async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf,
         if let Some(reply) = request.reply {
             shared.expect(request.correlation, reply);
         }
-        for piece in &request.frame.pieces {
-            if let Err(error) = write.write_all(piece).await {
-                return format!("writing: {error}");
-            }
+        if let Err(error) = write_frame(&mut write, &request.frame.pieces).await {
+            return format!("writing: {error}");
         }
         if let Some(written) = request.written {
             // The caller may be gone.
@@ -517,6 +553,31 @@ async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf,
     "the connection is no longer in use".to_owned()
 }
 
+async fn write_frame(write: &mut OwnedWriteHalf, pieces: &[Bytes]) -> std::io::Result<()> {
+    if write.as_plain().is_some() {
+        for piece in pieces {
+            write.write_all(piece).await?;
+        }
+        return Ok(());
+    }
+    // Each write is at least one TLS record.
+    write.write_all(&pieces.concat()).await?;
+    write.flush().await
+}
+
+/// Authenticates again, behind the requests in flight (KIP-368).
+async fn renew(mut session: Session, write: &mut OwnedWriteHalf, shared: &Shared) -> std::io::Result<()> {
+    let mut request = Some(session.begin().await?);
+    while let Some(frame) = request {
+        let (reply, response) = oneshot::channel();
+        shared.expect(Session::CORRELATION, reply);
+        write_frame(write, &[frame.into()]).await?;
+        request = session.advance(response.await.map_err(std::io::Error::other)?)?;
+    }
+    write.session = Some(session);
+    Ok(())
+}
+
 async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usize) -> String {
     let mut buffer = BytesMut::with_capacity(16 << 10);
     loop {
@@ -524,6 +585,9 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
             let length = i32::from_be_bytes(*length);
             let Some(length) = usize::try_from(length).ok().filter(|length| *length <= frame_bytes_max)
             else {
+                if looks_like_tls(length.to_be_bytes()) {
+                    return "the listener expects TLS; set security.protocol".to_owned();
+                }
                 return format!("a response of {length} bytes, expected at most {frame_bytes_max}");
             };
             if buffer.len() - 4 < length {
@@ -553,7 +617,12 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
         match read.read_buf(&mut buffer).await {
             Ok(0) => return "the other side closed the connection".to_owned(),
             Ok(_) => {}
-            Err(error) => return format!("reading: {error}"),
+            Err(error) => {
+                shared
+                    .is_denied
+                    .store(error.kind() == std::io::ErrorKind::PermissionDenied, Ordering::SeqCst);
+                return format!("reading: {error}");
+            }
         }
     }
 }

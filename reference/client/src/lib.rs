@@ -17,7 +17,7 @@
 //!   clients.
 //!
 //! # Not implemented
-//! - Writing transactions, TLS, SASL and share groups.
+//! - Writing transactions, and share groups.
 //! - Fetch sessions (each fetch lists all its partitions) and fetching from followers (KIP-392).
 //! - Rack-aware assignment and the cooperative-sticky assignor. In a classic group, rebalances are eager.
 
@@ -36,4 +36,5 @@ pub use cluster::{Cluster, ClusterConfig, TopicPartition};
 pub use connection::{Connection, ConnectionConfig};
 pub use consumer::{Consumer, ConsumerConfig};
 pub use error::ClientError;
+pub use highwater_security::{Connector, Settings as SecuritySettings};
 pub use producer::{Producer, ProducerConfig};

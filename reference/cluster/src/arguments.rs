@@ -51,6 +51,9 @@ pub(crate) struct RunArguments {
     /// Pass clients through proxies too, and read every message, so that `highwater cluster fault` works; slower
     #[arg(long = "message-faults", conflicts_with = "direct")]
     pub(crate) faults: bool,
+    /// Use TLS and SASL: make certificates and a user, and write client settings. Implies --direct
+    #[arg(long, conflicts_with_all = ["faults", "zookeeper"])]
+    pub(crate) secure: bool,
     /// Print events line by line instead of the live view
     #[arg(long)]
     pub(crate) plain: bool,

@@ -353,6 +353,17 @@ impl Layout {
         node: &NodePlan,
         further: &[(String, String)],
     ) -> Result<(), ClusterError> {
+        self.prepare_with(directory, node, further, Vec::new())
+    }
+
+    /// Like [`Layout::prepare`], with SCRAM credentials for a new cluster.
+    pub(crate) fn prepare_with(
+        &self,
+        directory: &Path,
+        node: &NodePlan,
+        further: &[(String, String)],
+        add_scram: Vec<String>,
+    ) -> Result<(), ClusterError> {
         let home = home(directory, node.id);
         let data = home.join("data");
         let unwritable = |error: io::Error| ClusterError::file(&home, "could not be written", &error);
@@ -394,7 +405,7 @@ impl Layout {
             standalone: false,
             no_initial_controllers: false,
             initial_controllers: None,
-            add_scram: Vec::new(),
+            add_scram,
         };
         let arguments = StorageArgs { command: StorageCommand::Format(format) };
         storage::run(&arguments, &mut io::sink(), &mut io::sink())

@@ -67,6 +67,7 @@ mod ports;
 mod process;
 mod proxies;
 mod run;
+mod secure;
 pub mod state;
 mod status;
 mod supervisor;

@@ -18,6 +18,7 @@ use crate::layout::{self, ControllerElection, Layout, Shape};
 use crate::links::Links;
 use crate::ports::Ports;
 use crate::process::ProcessEvent;
+use crate::secure::Secure;
 use crate::state::Observation;
 use crate::supervisor::{GRACE, Supervisor};
 use crate::view::{self, Action, Live, TerminalEvent};
@@ -170,6 +171,12 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
             let found = format!("--nodes {} {}", shape.nodes, shape.electorate);
             return refuse(format!("with {found}, expected --nodes {nodes} {expected}"), "these flags");
         }
+        if arguments.secure && !Secure::is_in(directory) {
+            return refuse("that was created without --secure".to_owned(), "the flag");
+        }
+        if arguments.faults && Secure::is_in(directory) {
+            return refuse("that was created with --secure".to_owned(), "--message-faults");
+        }
         if arguments.direct && !shape.direct {
             return refuse("that was created without --direct".to_owned(), "the flag");
         }
@@ -183,7 +190,17 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
     }
     let (nodes, electorate) =
         (arguments.nodes.unwrap_or(NODES), requested.unwrap_or(ControllerElection::Quorum(0)));
-    let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
+    if arguments.secure {
+        Secure::create(directory)?;
+    } else if Secure::is_in(directory) {
+        return Err(ClusterError::Refused(format!(
+            "{}: found the files of --secure. Add that flag, or use another directory.",
+            directory.display()
+        )));
+    }
+    // A proxy tells nodes apart by their client ids, which TLS hides.
+    let shape =
+        Shape { nodes, electorate, direct: arguments.direct || arguments.secure, port: arguments.port };
     let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;
     Ok(layout)
@@ -258,8 +275,18 @@ async fn start(
         Some(messages) => Some(proxies::for_clients(&mut behind, messages, &mut ports).await?),
         None => None,
     };
+    let secure = Secure::is_in(&home.path).then(|| Secure::open(&home.path, &layout)).transpose()?;
     for (node, public) in behind.nodes.iter().zip(&layout.nodes) {
-        behind.prepare(&home.path, node, &properties(arguments, public)?)?;
+        let overrides = properties(arguments, public)?;
+        match &secure {
+            Some(secure) => behind.prepare_with(
+                &home.path,
+                node,
+                &secure.properties(node, overrides),
+                secure.credentials(),
+            )?,
+            None => behind.prepare(&home.path, node, &overrides)?,
+        }
     }
     let links = Links::default();
     let proxies = proxies::between_nodes(&layout, &links, messages.as_ref(), &mut ports).await?;
@@ -274,10 +301,18 @@ async fn start(
         Supervisor::new(program.to_owned(), home.path.clone(), layout.clone(), links.clone(), tell);
     let (answering, requested) = watch::channel(BTreeSet::new());
     let (see, seen) = mpsc::channel(1);
-    tokio::spawn(crate::watch::watch(behind, requested, see));
+    tokio::spawn(crate::watch::watch(
+        behind,
+        secure.as_ref().map(Secure::connector).transpose()?,
+        requested,
+        see,
+    ));
     let mut inbox = Inbox { events: news, orders, seen, answering, signals };
     let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));
+    for line in secure.iter().flat_map(Secure::advice) {
+        supervisor.tell(line);
+    }
     for node in &layout.nodes {
         supervisor.start(node.id).map_err(ClusterError::Failed)?;
     }

@@ -23,6 +23,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_client::{Connection, ConnectionConfig};
+use highwater_security::Connector;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
 use highwater_wire::messages::describe_topic_partitions::response::DescribeTopicPartitionsResponseTopic;
 use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic, ReplicaState as FetchReplica};
@@ -74,6 +75,7 @@ struct Poller {
 /// A connection that reconnects after it breaks.
 struct Line {
     place: String,
+    connector: Connector,
     connection: Option<Connection>,
 }
 
@@ -96,19 +98,26 @@ struct Ends {
     high_watermark: Option<i64>,
 }
 
-/// Polls the nodes until the receiver is dropped.
+/// Polls the nodes until the receiver is dropped. With `as_node`, it uses the listeners for nodes.
 pub(crate) async fn watch(
     layout: Layout,
+    as_node: Option<Connector>,
     answering: watch::Receiver<BTreeSet<i32>>,
     seen: mpsc::Sender<Observation>,
 ) {
-    let line = |port| Line { place: loopback(port).to_string(), connection: None };
+    let line = |port| Line {
+        place: loopback(port).to_string(),
+        connector: as_node.clone().unwrap_or_default(),
+        connection: None,
+    };
     let mut pollers: Vec<Poller> = layout
         .nodes
         .iter()
         .map(|node| Poller {
             node: node.id,
-            broker: node.broker.map(|ports| line(ports.client)),
+            broker: node
+                .broker
+                .map(|ports| line(if as_node.is_some() { ports.internal } else { ports.client })),
             controller: node.controller.map(line),
             server: node.coordination.map(|ports| loopback(ports.client)),
             is_on_zookeeper: layout.is_on_zookeeper(),
@@ -146,7 +155,7 @@ impl Line {
                 request_timeout: RESPONSE_TIMEOUT,
                 frame_bytes_max: 16 << 20,
             };
-            self.connection = Connection::open(&self.place, &config).await.ok();
+            self.connection = Connection::open_secured(&self.place, &config, &self.connector).await.ok();
         }
         self.connection.clone()
     }

@@ -221,7 +221,14 @@ impl Server {
 
 /// Binds a port. An error names the setting `key`.
 fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListener, StartError> {
-    TcpListener::bind(host, port, backlog).map_err(|error| {
+    let warn_if_open = |listener: &TcpListener| {
+        if let Ok(address) = listener.local_addr()
+            && !address.ip().to_canonical().is_loopback()
+        {
+            tracing::warn!(%address, "{key} is open to the network without authentication");
+        }
+    };
+    TcpListener::bind(host, port, backlog).inspect(warn_if_open).map_err(|error| {
         StartError(format!(
             "{key}: cannot listen on {}:{port}: {error}. If another process uses the port, stop it or choose another \
              port. If the address is not local, set quorumListenOnAllIPs=true.",

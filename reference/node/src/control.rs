@@ -1,10 +1,10 @@
 //! A node's controller core: routes requests to it and appends its records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use highwater_core::batch::BatchBuilder;
 use highwater_core::controller::{
-    Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, MetadataRecord,
+    Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, KeptRecord, MetadataRecord,
     MetadataVersion, Reassignment,
 };
 use highwater_core::partition::PartitionError;
@@ -24,11 +24,14 @@ pub(crate) struct Control {
     waiting: BTreeMap<Token, Caller>,
     next: Token,
     limit: usize,
+    /// The SCRAM credentials of a new cluster.
+    bootstrap: VecDeque<KeptRecord>,
 }
 
 impl Control {
-    pub(crate) fn new(core: Controller, limit: usize) -> Self {
-        Self { core, waiting: BTreeMap::new(), next: 0, limit }
+    pub(crate) fn new(mut core: Controller, limit: usize, bootstrap: VecDeque<KeptRecord>) -> Self {
+        core.reserve_bootstrap_records(bootstrap.len());
+        Self { core, waiting: BTreeMap::new(), next: 0, limit, bootstrap }
     }
 
     /// Passes a request to the core. Returns an error response if too many are pending.
@@ -138,13 +141,23 @@ impl<D: Disk> Node<D> {
     ) -> Result<(), Fatal> {
         let now = self.ports.now;
         let count = u32::try_from(records.len()).map_err(|error| Fatal::new("a batch of metadata", error))?;
+        let is_new = self.metadata.image.metadata_version().is_none();
         let timestamp = self.config.timestamp_ms(now);
         let appended = self.metadata.quorum.append(now, epoch, count, |extent| {
             let mut batch = BatchBuilder::new(extent.base, extent.epoch);
             let mut value = Vec::new();
             for record in records {
                 value.clear();
-                record.encode(metadata_version.of(record), &mut value);
+                match (record, &mut self.control) {
+                    // They take turns, so each attempt to begin the log writes them all, in however many batches.
+                    (MetadataRecord::NoOp(_), Some(Control { bootstrap, .. }))
+                        if is_new && !bootstrap.is_empty() =>
+                    {
+                        value.extend(bootstrap[0].bytes());
+                        bootstrap.rotate_left(1);
+                    }
+                    _ => record.encode(metadata_version.of(record), &mut value),
+                }
                 batch.record(timestamp, None, Some(&value));
             }
             batch.build()

@@ -1,10 +1,10 @@
 //! Metadata that Kafka wrote: what a node refuses before it starts, and what it keeps without acting on it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use highwater_core::batch;
 use highwater_core::controller::{
-    Image, KeptKind, KeptRecords, MetadataRecord, MetadataVersion, TOLERATED_FEATURES,
+    Image, KeptKind, KeptRecord, KeptRecords, MetadataRecord, MetadataVersion, TOLERATED_FEATURES,
 };
 use highwater_log::disk::{Disk, read_whole};
 use highwater_log::files::snapshot;
@@ -19,10 +19,8 @@ const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const BOOTSTRAP_SIZE_MAX: u64 = 1 << 20;
 
 /// Each kind that an operator may rely on, with its name and what happens instead.
-const UNENFORCED: [(KeptKind, &str, &str); 2] = [
-    (KeptKind::ScramCredential, "SCRAM credentials", "no client is authenticated"),
-    (KeptKind::DelegationToken, "delegation tokens", "no client is authenticated"),
-];
+const UNENFORCED: [(KeptKind, &str, &str); 1] =
+    [(KeptKind::DelegationToken, "delegation tokens", "no client can authenticate with one")];
 
 /// Warns of each kind of record in `kept` that is not yet in `reported`.
 pub(crate) fn report(kept: &KeptRecords, reported: &mut BTreeSet<KeptKind>, ports: &mut Ports) {
@@ -94,16 +92,19 @@ fn read_ahead<D: Disk>(log: &Log<D>, from: i64, image: &Image, kept: &mut KeptRe
     if has_brokers && !has_version { Err("found brokers and no metadata.version".to_owned()) } else { Ok(()) }
 }
 
-/// The features that `storage format` put into `bootstrap.checkpoint` besides those in the configuration. Fails if
-/// the file has records that a new cluster would lose.
-pub(crate) fn bootstrap_features<D: Disk>(
-    disk: &D,
-    is_new: bool,
-) -> Result<BTreeMap<String, i16>, OpenError> {
+/// What `storage format` put into `bootstrap.checkpoint` besides the features in the configuration.
+#[derive(Default)]
+pub(crate) struct Bootstrap {
+    pub(crate) features: BTreeMap<String, i16>,
+    pub(crate) credentials: VecDeque<KeptRecord>,
+}
+
+/// Reads the file. Fails if it has records that a new cluster would lose.
+pub(crate) fn bootstrap<D: Disk>(disk: &D, is_new: bool) -> Result<Bootstrap, OpenError> {
     let refusal = |message: String| OpenError { place: BOOTSTRAP.to_owned(), message };
     let bytes = read_whole(disk, BOOTSTRAP, BOOTSTRAP_SIZE_MAX);
     let Some(bytes) = bytes.map_err(|error| refusal(format!("could not read it: {error}")))? else {
-        return Ok(BTreeMap::new());
+        return Ok(Bootstrap::default());
     };
     let (mut kept, mut records) = (KeptRecords::default(), Vec::new());
     snapshot::decode(&bytes, |record| records.push(kept.take(record.value.unwrap_or_default()))).map_err(
@@ -120,12 +121,11 @@ pub(crate) fn bootstrap_features<D: Disk>(
             features.insert(feature.name, feature.level);
         }
     }
-    if is_new && kept.records().next().is_some() {
+    let credentials: VecDeque<_> = kept.of(KeptKind::ScramCredential).cloned().collect();
+    if is_new && kept.records().count() > credentials.len() {
         return Err(refusal(
-            "found SCRAM credentials, which this controller cannot write to a new metadata log. Start the node with Kafka \
-             once, or format it without --add-scram."
-                .to_owned(),
+            "found records other than features and SCRAM credentials. Format the directory again.".to_owned(),
         ));
     }
-    Ok(features)
+    Ok(Bootstrap { features, credentials })
 }

@@ -52,7 +52,7 @@ pub(crate) fn open<D: Disk>(
     let mut ports = Ports::new(now, Rng::new(seed));
     let opened =
         open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports);
-    let (metadata, features) = match opened {
+    let (metadata, bootstrap) = match opened {
         Ok(opened) => opened,
         Err(refusal) => return Err(store::give_up(&directory, refusal)),
     };
@@ -60,14 +60,14 @@ pub(crate) fn open<D: Disk>(
         let (image, applied) = (metadata.image.clone(), metadata.applied);
         let rng = Rng::new(ports.rng.roll());
         let core = Controller::open(
-            controller_config(&config, features),
+            controller_config(&config, bootstrap.features),
             rules.controller,
             image,
             applied,
             rng,
             now,
         );
-        Control::new(core, config.waiting_requests_max)
+        Control::new(core, config.waiting_requests_max, bootstrap.credentials)
     });
     let broker = if config.roles.broker {
         let sorted = unidentified::sort_out(&mut directory, config.zookeeper, &mut ports)?;
@@ -144,7 +144,7 @@ fn check(config: &NodeConfig, membership: &Membership) -> Result<(), OpenError> 
     }
 }
 
-/// Returns the metadata, and the features from [`foreign::bootstrap_features`].
+/// Returns the metadata, and what a new cluster starts with.
 fn open_metadata<D: Disk>(
     config: &NodeConfig,
     mut membership: Membership,
@@ -153,7 +153,7 @@ fn open_metadata<D: Disk>(
     mut election: ElectionState,
     latest: Option<SnapshotId>,
     ports: &mut Ports,
-) -> Result<(Metadata<D>, BTreeMap<String, i16>), OpenError> {
+) -> Result<(Metadata<D>, foreign::Bootstrap), OpenError> {
     // Load the snapshot before opening the log, so that a damaged one fails before anything is repaired.
     let loaded = latest.map(|latest| store::load_snapshot(directory.disk(), latest)).transpose()?;
     crate::overwritten::set_records_aside(directory.disk(), ports)?;
@@ -162,9 +162,9 @@ fn open_metadata<D: Disk>(
         let message = "found KRaft metadata, but this broker is configured for ZooKeeper. Set log.dirs to another directory, or restore process.roles";
         return Err(OpenError { place: METADATA.to_owned(), message: message.to_owned() });
     }
-    let features = match config.roles.controller {
-        true => foreign::bootstrap_features(directory.disk(), latest.is_none() && log.view().end() == 0)?,
-        false => BTreeMap::new(),
+    let bootstrap = match config.roles.controller {
+        true => foreign::bootstrap(directory.disk(), latest.is_none() && log.view().end() == 0)?,
+        false => foreign::Bootstrap::default(),
     };
     let rng = Rng::new(ports.rng.roll());
     let settings = quorum_config(config);
@@ -191,7 +191,7 @@ fn open_metadata<D: Disk>(
         metadata.load(latest, loaded);
     }
     foreign::check(config, &mut metadata, ports)?;
-    Ok((metadata, features))
+    Ok((metadata, bootstrap))
 }
 
 fn open_replicas<D: Disk>(

@@ -6,7 +6,9 @@
 use std::io;
 use std::path::Path;
 
-use highwater_core::controller::{FeatureLevelRecord, KeptRecords, MetadataRecord, MetadataVersion};
+use highwater_core::controller::{
+    FeatureLevelRecord, KeptRecord, KeptRecords, MetadataRecord, MetadataVersion,
+};
 use highwater_core::quorum::SnapshotId;
 use highwater_log::files::snapshot;
 
@@ -105,11 +107,22 @@ impl Bootstrap {
 
     /// Encodes the file with further features, such as `transaction.version`.
     pub fn encode_with(self, further: &[(&str, i16)], now: i64) -> Vec<u8> {
+        self.encode_with_credentials(further, &[], now)
+    }
+
+    /// Encodes the file with further features and SCRAM credentials.
+    pub fn encode_with_credentials(
+        self,
+        further: &[(&str, i16)],
+        credentials: &[KeptRecord],
+        now: i64,
+    ) -> Vec<u8> {
         let values = self.records_with(further).into_iter().map(|record| {
             let mut bytes = Vec::new();
             MetadataRecord::from(record).encode(0, &mut bytes);
             bytes
         });
+        let values = values.chain(credentials.iter().map(|record| record.bytes().to_vec()));
         snapshot::encode(SnapshotId { end: 0, epoch: 0 }, now, 0, values)
     }
 }

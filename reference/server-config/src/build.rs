@@ -15,6 +15,7 @@ use highwater_settings::shown;
 use super::hosted::hosted;
 use super::listener::{LOOPBACK, Listeners, host_and_port, is_wildcard};
 use super::quorum::{self, BOOTSTRAP_SERVERS};
+use super::security::{self, Hidden};
 use super::values::Values;
 use super::zookeeper::{self, ZOOKEEPER};
 use super::{ConfigError, ConsumerGroups, Groups, Limits, Place, ServerConfig, Topics, VoterAddress};
@@ -47,6 +48,7 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let bootstrap_servers = quorum::bootstrap_servers(&mut values, zookeeper.is_some());
     let joins_by_itself = quorum::joins_by_itself(&mut values, roles);
     let listeners = Listeners::read(&mut values, roles, zookeeper.is_some());
+    let security = security::read(&mut values, &listeners.protocols);
     let (log_directory, mut further_directories) = log_directories(&mut values);
     let main_takes_partitions = further_directories.contains(&log_directory);
     // A controller has no partitions.
@@ -109,7 +111,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         controlled_shutdown,
         warnings,
         node,
-        settings,
+        settings: Hidden(settings),
+        security,
         generated_ids_above,
     })
 }

@@ -16,7 +16,8 @@ const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
 const NETWORK_THREADS: &str = "num.network.threads";
 
-const PLAINTEXT_ONLY: &str = "every listener is PLAINTEXT, without TLS or authentication";
+const IN_FILE: &str =
+    "security is set in the properties file, and a store is read again whenever its file changes";
 const BOUND_AT_START: &str = "listeners are bound at start-up; set it in the properties file and restart";
 
 /// What Kafka can change at run time and this broker cannot, with the reason. A name that ends in a dot is a prefix.
@@ -25,9 +26,9 @@ const REFUSED: [(&str, &str); 7] = [
     ("cordoned.log.dirs", "every log directory accepts new replicas"),
     ("listener.security.protocol.map", BOUND_AT_START),
     ("listeners", BOUND_AT_START),
-    ("principal.builder.class", PLAINTEXT_ONLY),
-    ("sasl.", PLAINTEXT_ONLY),
-    ("ssl.", PLAINTEXT_ONLY),
+    ("principal.builder.class", IN_FILE),
+    ("sasl.", IN_FILE),
+    ("ssl.", IN_FILE),
 ];
 
 /// The key of a setting in the cluster's metadata: one of the properties file, a replication throttle, or either of
@@ -162,7 +163,7 @@ mod tests {
     fn security_is_refused_for_a_listener_too() {
         for name in ["listener.name.a.ssl.keystore.password", "listener.name.a.plain.sasl.jaas.config"] {
             let message = check(name, "hunter2").unwrap_err().message;
-            assert!(message.contains("PLAINTEXT") && !message.contains("hunter2"), "{message}");
+            assert!(message.contains(IN_FILE) && !message.contains("hunter2"), "{message}");
         }
         assert_eq!(check("listener.name.a.max.connections", "3"), Ok(()));
     }

@@ -14,7 +14,7 @@
 //! - Defaults are Kafka's, with one exception: a listener without a host is bound to loopback.
 //! - Apart from loopback, the server only listens on addresses that the file names.
 //! - Loading only reads files and variables that the configuration names, and resolves no host names.
-//! - Listeners that require TLS or SASL are rejected.
+//! - A security setting that a listener would need is never ignored, even if it is misspelt.
 //!
 //! # Differences from Kafka
 //! - The default, `listeners=PLAINTEXT://:9092`, binds all addresses in Kafka. Here it binds loopback and
@@ -34,8 +34,8 @@
 //!   `zookeeper.connect`, and `broker.id` or `node.id`.
 //!
 //! # Not implemented
-//! - SASL and TLS. Per-listener settings (`listener.name.NAME.KEY`). Configuration providers other than
-//!   Kafka's own three.
+//! - Per-listener settings (`listener.name.NAME.KEY`) other than those of TLS and SASL.
+//! - Configuration providers other than Kafka's own three.
 
 mod authorizer;
 mod bootstrap;
@@ -47,6 +47,7 @@ mod hosted;
 mod listener;
 mod providers;
 mod quorum;
+mod security;
 pub mod table;
 mod values;
 mod write;
@@ -132,7 +133,8 @@ pub struct ServerConfig {
     main_takes_partitions: bool,
     /// The node's settings, except those that come from its data directory.
     node: NodeConfig,
-    settings: BTreeMap<&'static str, (String, Place)>,
+    settings: security::Hidden<BTreeMap<&'static str, (String, Place)>>,
+    security: security::Security,
     /// `reserved.broker.max.id`, if the broker is to get its id from ZooKeeper.
     #[doc(hidden)]
     pub generated_ids_above: Option<i32>,
@@ -312,7 +314,7 @@ impl ServerConfig {
             name: listener.name.clone(),
             host: listener.host.clone(),
             port: if listener.port == 0 { ports(&listener.name).unwrap_or(0) } else { listener.port },
-            security_protocol: 0,
+            security_protocol: self.security_protocol(&listener.name),
         };
         Ok(NodeConfig {
             cluster_id: directory.cluster_id.clone(),
@@ -342,7 +344,7 @@ impl ServerConfig {
 
     /// A key's effective value: as set, or Kafka's default.
     pub fn setting(&self, key: &'static table::Key) -> Setting<'_> {
-        match self.settings.get(key.name) {
+        match self.settings.0.get(key.name) {
             Some((value, place)) => Setting { key, value: Some(value), place: *place },
             None => Setting { key, value: key.default, place: Place::Unset },
         }
@@ -351,7 +353,7 @@ impl ServerConfig {
     /// `queued.max.request.bytes`: the memory for requests that are being read. If it is not set, there is room for
     /// `queued.max.requests` of the largest size.
     pub fn queued_request_bytes_max(&self) -> usize {
-        let set = self.settings.get("queued.max.request.bytes").and_then(|(value, _)| value.parse().ok());
+        let set = self.settings.0.get("queued.max.request.bytes").and_then(|(value, _)| value.parse().ok());
         let by_count = self.limits.queued_requests_max.saturating_mul(self.limits.request_bytes_max);
         set.filter(|bytes| *bytes > 0).unwrap_or(by_count)
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use highwater_settings::{Place, shown};
 
 use super::Roles;
+use super::security::PROTOCOL_NAMES;
 use super::table::elements;
 use super::values::Values;
 
@@ -42,6 +43,8 @@ pub(super) struct Listeners {
     pub(super) advertised_controllers: Vec<Listener>,
     pub(super) controller_names: Vec<String>,
     pub(super) inter_broker: Option<String>,
+    /// The protocol of each listener that this node binds or connects to.
+    pub(super) protocols: BTreeMap<String, String>,
     pub(super) metrics: Option<(String, u16)>,
 }
 
@@ -105,7 +108,7 @@ impl Listeners {
             metrics: metrics(values),
             ..Self::default()
         };
-        listeners.check_protocols(values);
+        listeners.protocols = listeners.read_protocols(values);
         if !zookeeper {
             listeners.check_controllers(values, roles);
         }
@@ -127,37 +130,29 @@ impl Listeners {
         self.controller_names.iter().any(|controller| controller == name)
     }
 
-    /// Checks that each listener name maps to PLAINTEXT.
-    fn check_protocols(&self, values: &mut Values) {
+    fn read_protocols(&self, values: &mut Values) -> BTreeMap<String, String> {
         let mapped = protocols(values);
-        let names = self.bound.iter().map(|listener| (LISTENERS, listener.name.as_str()));
-        let names = names.chain(self.controller_names.iter().map(|name| (CONTROLLERS, name.as_str())));
-        let mut advertised: Vec<&str> = Vec::new();
+        let names = self.bound.iter().map(|listener| (LISTENERS, &listener.name));
+        let names = names.chain(self.controller_names.iter().map(|name| (CONTROLLERS, name)));
+        // As in Kafka, a controller listener is PLAINTEXT if there is no explicit map and no other listener is secured.
+        let is_plain = values.given(PROTOCOLS).is_none()
+            && !names.clone().any(|(_, name)| PROTOCOL_NAMES[1..].contains(&name.as_str()));
+        let mut all = BTreeMap::new();
         for (key, name) in names {
-            if advertised.contains(&name) {
+            let protocol = mapped.get(name).map_or("PLAINTEXT", String::as_str);
+            if all.insert(name.clone(), protocol.to_owned()).is_some() {
                 continue;
             }
-            advertised.push(name);
-            let plain = "PLAINTEXT, the only supported protocol";
-            match mapped.get(name).map(String::as_str) {
-                Some("PLAINTEXT") => {}
-                // Errors in an explicit protocol map are reported on the map's line.
-                Some(_) if values.given(PROTOCOLS).is_some() => {}
-                Some(protocol) => {
-                    let found = format!("the listener {name}, which uses {protocol}");
-                    let advice = "Use PLAINTEXT, and put TLS and authentication in front of the broker.";
-                    values.refuse(key, found, plain, advice);
-                }
-                // As in Kafka, a controller listener is PLAINTEXT if there is no explicit map.
-                None if values.given(PROTOCOLS).is_none() && self.is_controllers(name) => {}
-                None => {
-                    let found = format!("the listener {name}, which is not in {PROTOCOLS}");
-                    let advice =
-                        format!("Add {name}:PLAINTEXT to {PROTOCOLS}, along with all other listeners.");
-                    values.refuse(key, found, plain, advice);
-                }
+            let expected = "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL";
+            if !PROTOCOL_NAMES.contains(&protocol) {
+                values.refuse(PROTOCOLS, format!("{name}:{protocol}"), expected, "Correct it.");
+            } else if !(mapped.contains_key(name) || is_plain && self.is_controllers(name)) {
+                let found = format!("the listener {name}, which is not in {PROTOCOLS}");
+                let advice = format!("Add {name}:PROTOCOL to {PROTOCOLS}, along with all other listeners.");
+                values.refuse(key, found, expected, advice);
             }
         }
+        all
     }
 
     fn check_controllers(&self, values: &mut Values, roles: Roles) {
@@ -247,11 +242,6 @@ impl Listeners {
 
     fn read_inter_broker(&self, values: &mut Values) -> Option<String> {
         let by_protocol = values.text(INTER_BROKER_PROTOCOL).unwrap_or_default().to_ascii_uppercase();
-        if by_protocol != "PLAINTEXT" {
-            let advice = "Remove it: only PLAINTEXT is supported; put TLS in front of the broker.";
-            values.refuse(INTER_BROKER_PROTOCOL, by_protocol, "PLAINTEXT", advice);
-            return None;
-        }
         let (key, name) = match values.some_text(INTER_BROKER) {
             Some(name) => (INTER_BROKER, name.to_ascii_uppercase()),
             // Default to the listener named after the protocol.
@@ -260,6 +250,12 @@ impl Listeners {
         if key == INTER_BROKER && values.given(INTER_BROKER_PROTOCOL).is_some() {
             let expected = format!("only one of {INTER_BROKER} and {INTER_BROKER_PROTOCOL}");
             values.refuse(INTER_BROKER_PROTOCOL, "both", expected, "Remove it.");
+        }
+        if let Some(other) = self.protocols.get(&name).filter(|other| {
+            **other != name && values.given(INTER_BROKER_PROTOCOL).is_some() && key != INTER_BROKER
+        }) {
+            let expected = format!("{other}, the protocol of the listener {name}");
+            values.refuse(key, &name, expected, format!("Set {INTER_BROKER} instead."));
         }
         if self.advertised.iter().any(|listener| listener.name == name) {
             return Some(name);
@@ -363,7 +359,6 @@ fn names(values: &Values, key: &'static str) -> Vec<String> {
 fn protocols(values: &mut Values) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
     let text = values.text(PROTOCOLS).unwrap_or_default().to_owned();
-    let is_given = values.given(PROTOCOLS).is_some();
     for element in elements(&text) {
         let Some((name, protocol)) = element.split_once(':') else {
             let expected = "a comma-separated list of NAME:PROTOCOL";
@@ -371,24 +366,16 @@ fn protocols(values: &mut Values) -> BTreeMap<String, String> {
             continue;
         };
         let (name, protocol) = (name.trim().to_ascii_uppercase(), protocol.trim().to_ascii_uppercase());
-        // Templates map more names than they use.
-        if is_given && protocol != "PLAINTEXT" && is_used(values, &name) {
-            let advice = format!(
-                "Write {name}:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it."
+        if map.insert(name.clone(), protocol.clone()).is_some_and(|other| other != protocol) {
+            values.refuse(
+                PROTOCOLS,
+                format!("{name} with two protocols"),
+                "each name once",
+                "Remove one of them.",
             );
-            values.refuse(PROTOCOLS, format!("{name}:{protocol}"), "the protocol PLAINTEXT", advice);
         }
-        map.insert(name, protocol);
     }
     map
-}
-
-/// Whether a listener has this name.
-fn is_used(values: &Values, name: &str) -> bool {
-    let begins =
-        |element: &str| element.split("://").next().is_some_and(|found| found.eq_ignore_ascii_case(name));
-    elements(values.text(LISTENERS).unwrap_or_default()).any(begins)
-        || values.list(CONTROLLERS).iter().any(|found| found.eq_ignore_ascii_case(name))
 }
 
 /// `highwater.metrics.listener`: `HOST:PORT`, `:PORT` or `PORT`; on loopback where it has no host.

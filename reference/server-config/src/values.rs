@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_settings::{Findings, Place, shown};
 
 use super::providers::Providers;
+use super::security::{self, Hidden};
 use super::table::{self, Kind, Support, elements};
 use super::{authorizer, zookeeper};
 
@@ -21,6 +22,8 @@ pub(super) struct Values {
     invalid_keys: Vec<&'static str>,
     /// The keys of the hosted coordination server, without their prefix.
     pub(super) hosted: Vec<(Place, String, String)>,
+    /// The settings of TLS and SASL, which are checked once the listeners are known.
+    pub(super) security: Hidden<Vec<security::Line>>,
 }
 
 impl Values {
@@ -30,12 +33,16 @@ impl Values {
             set: BTreeMap::new(),
             invalid_keys: Vec::new(),
             hosted: Vec::new(),
+            security: Hidden::default(),
         };
         let mut lines = values.findings.last_values(bytes, overrides, |key| key);
         let providers = Providers::take(&mut lines);
         for (name, (place, value)) in lines {
             let key = table::find(&name);
             match key.map(|key| key.support) {
+                _ if security::is_security(&name) => {
+                    values.security.0.push((place, name, providers.resolve(&value)))
+                }
                 // Not resolved: a secret that nothing uses need not exist.
                 Some(Support::NoEffect(reason)) if value.contains("${") => {
                     values.warn(place, &name, format!("has no effect: {reason}"))
@@ -50,13 +57,17 @@ impl Values {
                     Ok(value) => values.take(place, &name, value.trim()),
                     Err(why) => {
                         values.invalid_keys.extend(key.map(|key| key.name));
-                        let advice = "Correct the reference, or write the value directly.";
-                        values.findings.fault(place, &name, why, "a reference that can be resolved", advice);
+                        values.unresolved(place, &name, why);
                     }
                 },
             }
         }
         values
+    }
+
+    pub(super) fn unresolved(&mut self, place: Place, name: &str, why: String) {
+        let advice = "Correct the reference, or write the value directly.";
+        self.findings.fault(place, name, why, "a reference that can be resolved", advice);
     }
 
     fn take(&mut self, place: Place, name: &str, value: &str) {
@@ -69,6 +80,11 @@ impl Values {
             return;
         }
         let Some(key) = table::find(name) else { return self.take_unknown(place, name) };
+        self.take_as(place, name, key, value);
+    }
+
+    /// Checks a value of `key`. It is kept unless `name` sets it for one listener only.
+    pub(super) fn take_as(&mut self, place: Place, name: &str, key: &table::Key, value: &str) {
         if !key.kind.takes(value) {
             self.invalid_keys.push(key.name);
             let (advice, found) = match key.kind {
@@ -96,10 +112,20 @@ impl Values {
             }
             _ => {}
         }
-        self.set.insert(key.name, (value.to_owned(), place));
+        if name == key.name {
+            self.set.insert(key.name, (value.to_owned(), place));
+        }
     }
 
     pub(super) fn take_unknown(&mut self, place: Place, name: &str) {
+        if name.len() >= 32 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/".contains(&byte))
+        {
+            return self.warn(
+                place,
+                "[hidden]",
+                "looks like a line of a PEM key; end the line before it with a backslash",
+            );
+        }
         if let Some(removed) = table::find_removed(name) {
             let message = format!("has no effect, because Kafka no longer has it: {}", removed.cure);
             return self.warn(place, name, message);

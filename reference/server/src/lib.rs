@@ -17,6 +17,7 @@
 //! | coordinator | runs a coordinator's core: follows leadership, loads, appends |
 //! | group | group coordinators, backed by `__consumer_offsets` |
 //! | transaction | transaction coordinators, backed by `__transaction_state` |
+//! | security | TLS and SASL for each listener, and towards other nodes |
 //! | pattern | the regular expressions in requests |
 //! | flaws | switches a flaw on, in a build for testing the suite |
 //! | peer | requests between nodes, client and server side |
@@ -30,7 +31,7 @@
 //! | server | wires the parts together, and starts and stops them |
 //!
 //! # Not implemented
-//! - TLS and SASL.
+//! - Kerberos and delegation tokens.
 //! - Kafka closes its listeners first on shutdown. Here they serve until the node has stopped.
 
 pub mod api;
@@ -50,6 +51,7 @@ mod principal;
 mod quotas;
 mod reconfigure;
 pub mod runtime;
+mod security;
 mod server;
 mod stopping;
 mod transaction;

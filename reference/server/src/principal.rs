@@ -20,6 +20,10 @@ impl Principal {
         &ANONYMOUS
     }
 
+    pub(crate) fn user(name: &str) -> Self {
+        Self(format!("User:{name}").into())
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }

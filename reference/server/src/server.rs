@@ -14,6 +14,7 @@ pub(crate) use highwater_net::{seed, wall_ms};
 use highwater_node::message::Input;
 use highwater_node::{Node, NodeConfig, Rules};
 use highwater_quorum::kafka;
+use highwater_security::Acceptor;
 use highwater_wire::Str;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -25,6 +26,7 @@ use crate::controllers::Controllers;
 use crate::flaws::Flaws;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
+use crate::security::{self, Connectors};
 use crate::stopping::nobody_answers;
 use crate::translate::SenderInfo;
 use crate::zookeeper::{self, Dependencies, Routes};
@@ -144,6 +146,7 @@ impl Server {
         if let Some(flaw) = &config.flaw {
             tracing::warn!("highwater.flaw={flaw}: this server breaks a rule on purpose");
         }
+        let (acceptors, connectors) = security::load(&config).map_err(StartError)?;
         let joined = match &config.zookeeper {
             Some(zookeeper) => {
                 // Problems with the directory are reported later.
@@ -194,7 +197,8 @@ impl Server {
         let client = joined.map(|(client, _)| client);
         let own = config.controller_endpoints(&|name| port_of(&listeners, name));
         let controllers = Arc::new(Controllers::new(&config, own));
-        let (node, agent) = start_node(&config, node_config, controllers, disk, running, client).await?;
+        let (node, agent) =
+            start_node(&config, node_config, controllers, connectors, disk, running, client).await?;
         // If the node has stopped already, `serves` and `ended` say why.
         let _ = node.handle.call(move |node, _| node.set_producer_rules(flaws.producer)).await;
         let mut context = Context::new(node.handle.clone(), config.clone(), cluster_id);
@@ -211,7 +215,9 @@ impl Server {
         highwater_net::spawn(crate::reconfigure::follow(node.handle.clone(), config.clone(), gate.clone()));
         for (listener, socket) in bound {
             tracing::info!(listener = &*listener.name, address = %listener.address, "listening");
-            accept(socket, listener, context.clone(), gate.clone());
+            let acceptor = acceptors[&*listener.name].clone();
+            security::warn_if_open(&listener, &acceptor);
+            accept(socket, listener, acceptor, context.clone(), gate.clone());
         }
         let metrics_address = match metrics {
             Some((socket, address)) => {
@@ -395,8 +401,14 @@ fn port_of(listeners: &[BoundListener], name: &str) -> Option<u16> {
 }
 
 #[inline(never)]
-fn accept(socket: TcpListener, listener: BoundListener, context: Arc<Context>, gate: Arc<Gate>) {
-    highwater_net::spawn(listen(socket, listener.kind, listener.name, context, gate));
+fn accept(
+    socket: TcpListener,
+    listener: BoundListener,
+    acceptor: Arc<Acceptor>,
+    context: Arc<Context>,
+    gate: Arc<Gate>,
+) {
+    highwater_net::spawn(listen(socket, listener.kind, listener.name, acceptor, context, gate));
 }
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -414,17 +426,19 @@ fn start_node(
     config: &ServerConfig,
     node_config: NodeConfig,
     controllers: Arc<Controllers>,
+    connectors: Arc<Connectors>,
     disk: RealDisk,
     running: mpsc::Sender<()>,
     client: Option<zookeeper_client::Client>,
 ) -> Boxed<'_, Result<(NodeTask, Option<zookeeper::Handle>), StartError>> {
-    Box::pin(open_node(config, node_config, controllers, disk, running, client))
+    Box::pin(open_node(config, node_config, controllers, connectors, disk, running, client))
 }
 
 async fn open_node(
     config: &ServerConfig,
     node_config: NodeConfig,
     controllers: Arc<Controllers>,
+    connectors: Arc<Connectors>,
     disk: RealDisk,
     running: mpsc::Sender<()>,
     client: Option<zookeeper_client::Client>,
@@ -454,9 +468,10 @@ async fn open_node(
     let open =
         move |now| Node::open_with_contacts(node_config, contacts, Rules::default(), disk, seed(), now);
     let trace_file = config.quorum_trace_file.clone();
-    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, routes)
-        .await
-        .map_err(|error| StartError(format!("in {directory}: {error}")))?;
+    let node =
+        spawn(origin, config.limits.queued_requests_max, trace_file, controllers, connectors, open, routes)
+            .await
+            .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {
         let surroundings = Dependencies {
             config: highwater_zookeeper_mode::Config {

@@ -242,24 +242,16 @@ fn mistakes_are_reported_with_line_key_value_and_cure() {
             "s.properties:4: listeners: found PLAINTEXT twice, PLAINTEXT://a:1 and PLAINTEXT://b:2, expected each name once. Rename one of them.",
         ),
         (
-            "listeners=SSL://a:1\ninter.broker.listener.name=SSL",
-            "s.properties:4: listeners: found the listener SSL, which uses SSL, expected PLAINTEXT, the only supported protocol. Use PLAINTEXT, and put TLS and authentication in front of the broker.",
-        ),
-        (
             "listeners=PLAINTEXT://a:1,INSIDE://a:2",
-            "s.properties:4: listeners: found the listener INSIDE, which is not in listener.security.protocol.map, expected PLAINTEXT, the only supported protocol. Add INSIDE:PLAINTEXT to listener.security.protocol.map, along with all other listeners.",
+            "s.properties:4: listeners: found the listener INSIDE, which is not in listener.security.protocol.map, expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. Add INSIDE:PROTOCOL to listener.security.protocol.map, along with all other listeners.",
         ),
         (
             "listeners=PLAINTEXT://a:1,CONTROLLER://a:2",
             "s.properties:4: listeners: found the controller listener CONTROLLER://a:2, expected only broker listeners on a broker-only node. Remove it from listeners; or add controller to process.roles, and this node to controller.quorum.voters.",
         ),
         (
-            "listener.security.protocol.map=PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT",
-            "s.properties:6: listener.security.protocol.map: found PLAINTEXT:SASL_SSL, expected the protocol PLAINTEXT. Write PLAINTEXT:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it.",
-        ),
-        (
-            "security.inter.broker.protocol=SASL_PLAINTEXT",
-            "s.properties:6: security.inter.broker.protocol: found SASL_PLAINTEXT, expected PLAINTEXT. Remove it: only PLAINTEXT is supported; put TLS in front of the broker.",
+            "listener.security.protocol.map=PLAINTEXT:TLS,CONTROLLER:PLAINTEXT",
+            "s.properties:6: listener.security.protocol.map: found PLAINTEXT:TLS, expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. Correct it.",
         ),
         (
             "inter.broker.listener.name=INSIDE",

@@ -5,6 +5,7 @@
 
 mod names;
 mod quotas;
+mod scram;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -175,7 +176,8 @@ pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
         if args.alter {
             alter(&entities, changes, &admin, out).await
         } else if quotas::entity_type(entity).is_some() {
-            quotas::describe(&entities, &admin, out).await
+            quotas::describe(&entities, &admin, out).await?;
+            scram::describe(&entities, &admin, out).await
         } else {
             describe(args, entity, name, &admin, out).await
         }
@@ -242,7 +244,11 @@ impl ConfigsArgs {
         };
         for item in self.add_config.iter().flat_map(|list| split(list)) {
             let (key, value) = item.split_once('=').ok_or_else(|| {
-                ToolError::Usage(format!("--add-config: found '{item}', expected KEY=VALUE"))
+                // It may be part of a password.
+                ToolError::Usage(
+                    "--add-config: expected KEY=VALUE, with brackets around a value that has commas"
+                        .to_owned(),
+                )
             })?;
             let value = value.trim();
             let value = value.strip_prefix('[').and_then(|value| value.strip_suffix(']')).unwrap_or(value);
@@ -297,7 +303,9 @@ async fn alter(
     let ([(entity, Some(name))] | [(entity, Some(name)), (_, Some(_))]) = entities else {
         return Err(ToolError::Usage("--alter needs --entity-name, or --entity-default".to_owned()));
     };
-    if quotas::entity_type(*entity).is_some() {
+    if configs.iter().any(scram::is_credential) {
+        scram::alter(entities, &configs, admin).await?;
+    } else if quotas::entity_type(*entity).is_some() {
         quotas::alter(entities, configs, admin).await?;
     } else {
         let resource =

@@ -61,6 +61,7 @@ mod unsupported;
 
 pub use error::{ExitKind, ToolError};
 pub use options::respell;
+pub use settings::client_properties;
 
 /// The wall-clock time, in milliseconds since 1970.
 fn now_ms() -> i64 {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use highwater_client::connection::SocketBuffers;
-use highwater_client::{Cluster, ClusterConfig};
+use highwater_client::{Cluster, ClusterConfig, Connector, SecuritySettings};
 use highwater_settings::{FILE_SIZE_MAX, properties};
 use highwater_wire::Str;
 
@@ -15,7 +15,7 @@ use crate::{ToolError, input};
 
 /// Client settings under Kafka's names, from a file and from arguments. Reading a setting removes it, so any
 /// left at the end are unknown.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Settings {
     left: BTreeMap<String, String>,
 }
@@ -102,15 +102,24 @@ impl Settings {
         Ok(self.value::<u64>(key)?.map(Duration::from_millis))
     }
 
+    /// Reads the settings of TLS and SASL, and the stores that they name.
+    fn connector(&mut self, err: &mut dyn Write) -> Result<Connector, ToolError> {
+        let own: BTreeMap<_, _>;
+        (own, self.left) = std::mem::take(&mut self.left)
+            .into_iter()
+            .partition(|(key, _)| SecuritySettings::is_client_key(key));
+        let connector = Connector::new(&own.iter().map(|(key, value)| (key, value.trim())).collect())
+            .map_err(ToolError::Usage)?;
+        for key in own.keys().filter(|key| connector.is_plaintext() && *key != "security.protocol") {
+            writeln!(err, "warning: {key} has no effect: security.protocol is PLAINTEXT")?;
+        }
+        Ok(connector)
+    }
+
     /// Reads the connection settings, and warns about any settings left over. Does not connect yet.
     pub(crate) fn into_cluster(mut self, bootstrap: &str, err: &mut dyn Write) -> Result<Cluster, ToolError> {
-        if let Some(found) =
-            self.text("security.protocol").filter(|found| !found.eq_ignore_ascii_case("PLAINTEXT"))
-        {
-            unsupported::check(CLIENT, &format!("security.protocol={}", found.to_ascii_uppercase()))?;
-            return Err(ToolError::Usage(format!("security.protocol={found}: expected PLAINTEXT")));
-        }
-        let mut config = ClusterConfig::new(bootstrap)?;
+        let connector = self.connector(err)?;
+        let mut config = ClusterConfig::secured(bootstrap, &connector)?;
         if let Some(id) = self.text("client.id") {
             config.connection.client_id = Str::from(id);
         }
@@ -126,7 +135,7 @@ impl Settings {
         let mut buffers = SocketBuffers::default();
         (buffers.send, buffers.receive) = (size("send.buffer.bytes")?, size("receive.buffer.bytes")?);
         self.done(CLIENT, err)?;
-        Ok(Cluster::with_buffers(config, buffers))
+        Ok(Cluster::secured(config, buffers, connector))
     }
 
     /// Warns about unused settings. They are not errors, so one file can serve every tool, as in Kafka.
@@ -143,6 +152,16 @@ impl Settings {
     pub(crate) fn into_pairs(self) -> BTreeMap<String, String> {
         self.left.into_iter().map(|(key, value)| (key, value.trim().to_owned())).collect()
     }
+}
+
+/// The `bootstrap.servers`, TLS and SASL of a file of client properties. Warnings go to `err`.
+///
+/// # Errors
+/// If the file or a store cannot be read, or a setting is missing or not supported.
+pub fn client_properties(file: &Path, err: &mut dyn Write) -> Result<(String, Connector), ToolError> {
+    let mut settings = Settings::load(Some(file), &[])?;
+    let missing = || ToolError::Usage(format!("{}: bootstrap.servers is not set", file.display()));
+    Ok((settings.text("bootstrap.servers").ok_or_else(missing)?, settings.connector(err)?))
 }
 
 /// Overrides a default, if a value is given.

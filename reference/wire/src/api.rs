@@ -144,6 +144,10 @@ apis! {
     UpdateMetadata(UpdateMetadataRequest, UpdateMetadataResponse),
     ControlledShutdown(ControlledShutdownRequest, ControlledShutdownResponse),
     ; later:
+    SaslHandshake(SaslHandshakeRequest, SaslHandshakeResponse),
+    SaslAuthenticate(SaslAuthenticateRequest, SaslAuthenticateResponse),
+    DescribeUserScramCredentials(DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse),
+    AlterUserScramCredentials(AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse),
     AddRaftVoter(AddRaftVoterRequest, AddRaftVoterResponse),
     RemoveRaftVoter(RemoveRaftVoterRequest, RemoveRaftVoterResponse),
     UpdateRaftVoter(UpdateRaftVoterRequest, UpdateRaftVoterResponse),

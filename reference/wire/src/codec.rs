@@ -526,6 +526,39 @@ impl Counted for Bytes {
     }
 }
 
+/// Bytes that `Debug` does not show.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Secret(Bytes);
+
+impl Secret {
+    /// Hides these bytes.
+    pub fn new(bytes: impl Into<Bytes>) -> Self {
+        Self(bytes.into())
+    }
+
+    /// The bytes.
+    pub fn expose(&self) -> &Bytes {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[hidden]")
+    }
+}
+
+impl Wire for Secret {
+    fn put(&self, form: Form, out: &mut Output) {
+        Wire::put(&self.0, form, out);
+    }
+
+    fn take(form: Form, input: &mut Input) -> Result<Self, DecodeError> {
+        Wire::take(form, input).map(Self)
+    }
+}
+
 impl<T: Wire> Counted for Vec<T> {
     const IS_SHORT: bool = false;
 

@@ -47,7 +47,7 @@ pub use message::Message;
 
 /// The names that message declarations need in scope.
 mod prelude {
-    pub(crate) use super::codec::{DecodeError, Form, Input, Output, Wire};
+    pub(crate) use super::codec::{DecodeError, Form, Input, Output, Secret, Wire};
     pub(crate) use super::message::Message;
     #[cfg(test)]
     pub(crate) use super::tests::Sample;

@@ -64,6 +64,12 @@ impl Sample for Bytes {
     }
 }
 
+impl Sample for crate::codec::Secret {
+    fn sample(form: Form, rng: &mut Rng) -> Self {
+        Self::new(Bytes::sample(form, rng))
+    }
+}
+
 impl<T: Sample> Sample for Vec<T> {
     fn sample(form: Form, rng: &mut Rng) -> Self {
         (0..rng.below(4)).map(|_| T::sample(form, rng)).collect()

@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use highwater_client::Connector;
 use highwater_conformance_history::operation::{Node, Protocol};
 use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::targets::Fault;
@@ -47,7 +48,7 @@ pub(crate) enum Clusters {
     /// A simulated one for each round.
     Simulated(Simulated),
     /// Kafka's brokers, by id, which get no faults.
-    Brokers(BTreeMap<Node, String>),
+    Brokers(BTreeMap<Node, String>, Connector),
     /// ZooKeeper's servers, which get no faults.
     Servers(Vec<String>),
 }
@@ -60,7 +61,7 @@ pub(crate) fn run(
 ) -> Result<WorkloadReport, Fault> {
     let is_ensemble = match clusters {
         Clusters::Launched(launch) | Clusters::Simulated(Simulated { launch, .. }) => launch.is_ensemble(),
-        Clusters::Brokers(_) => false,
+        Clusters::Brokers(..) => false,
         Clusters::Servers(_) => true,
     };
     match (about, is_ensemble) {
@@ -102,6 +103,7 @@ enum Stop {
 #[derive(Debug, Clone)]
 struct Context<T> {
     recorder: Recorder<T>,
+    connector: Connector,
     statuses: Statuses,
     /// Where clients reach each node, without proxies.
     addresses: Arc<BTreeMap<Node, String>>,

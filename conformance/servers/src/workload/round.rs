@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use highwater_client::Connector;
 use highwater_conformance_history::operation::{Node, Protocol};
 use highwater_conformance_history::{Anomaly, History};
 use highwater_conformance_suite::targets::{Capability, Fault};
@@ -93,7 +94,7 @@ pub(super) fn play<W: Workload>(
         Clusters::Simulated(servers) => {
             runtime.block_on(simulate_cluster::<W>(servers, round, &mut rng, &statuses))?
         }
-        Clusters::Brokers(addresses) => Cluster {
+        Clusters::Brokers(addresses, _) => Cluster {
             ids: addresses.keys().map(|id| (*id, *id)).collect(),
             addresses: addresses.clone(),
             ..Cluster::default()
@@ -107,6 +108,11 @@ pub(super) fn play<W: Workload>(
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
         recorder: Recorder::new(),
+        connector: if let Clusters::Brokers(_, connector) = clusters {
+            connector.clone()
+        } else {
+            Connector::default()
+        },
         statuses: statuses.clone(),
         addresses: Arc::new(addresses),
         ids: Arc::new(ids),

@@ -25,6 +25,7 @@ mod groups;
 mod offsets;
 mod quorum;
 mod quotas;
+mod scram;
 mod transactions;
 
 use std::time::Duration;

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use highwater_security::Connector;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use highwater_wire::{ApiRequest, ErrorCode, Str};
@@ -71,11 +72,19 @@ impl ClusterConfig {
     /// # Errors
     /// [`ClientError::Invalid`] if `bootstrap` is not a valid address list.
     pub fn new(bootstrap: &str) -> Result<Self, ClientError> {
+        Self::secured(bootstrap, &Connector::default())
+    }
+
+    /// Like [`ClusterConfig::new`]. Unless `connector` is PLAINTEXT, a listener name may be one such as `SASL_SSL`.
+    ///
+    /// # Errors
+    /// As for [`ClusterConfig::new`].
+    pub fn secured(bootstrap: &str, connector: &Connector) -> Result<Self, ClientError> {
         let places: Vec<String> = bootstrap
             .split(',')
             .map(str::trim)
             .filter(|place| !place.is_empty())
-            .map(|place| without_scheme(place).map(str::to_owned))
+            .map(|place| without_scheme(place, connector.is_plaintext()).map(str::to_owned))
             .collect::<Result<_, _>>()?;
         let wrong = places.iter().find(|place| {
             !place
@@ -98,12 +107,14 @@ impl ClusterConfig {
     }
 }
 
-/// Strips the listener name from an address, as Kafka's clients do. Rejects names that imply TLS or SASL.
-fn without_scheme(place: &str) -> Result<&str, ClientError> {
+/// Strips the listener name from an address, as Kafka's clients do. Rejects names that imply TLS or SASL if there is neither.
+fn without_scheme(place: &str, is_plaintext: bool) -> Result<&str, ClientError> {
     let Some((scheme, address)) = place.split_once("://") else { return Ok(place) };
-    if ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].iter().any(|secure| scheme.eq_ignore_ascii_case(secure)) {
+    if is_plaintext
+        && ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].iter().any(|secure| scheme.eq_ignore_ascii_case(secure))
+    {
         return Err(ClientError::Invalid(format!(
-            "found '{place}', but TLS and SASL are not supported; use a PLAINTEXT listener"
+            "found '{place}', but TLS and SASL are off; set security.protocol in the client's properties"
         )));
     }
     Ok(address)
@@ -167,6 +178,7 @@ struct Line {
 struct Inner {
     config: ClusterConfig,
     buffers: SocketBuffers,
+    connector: Connector,
     view: Mutex<Arc<View>>,
     lines: Mutex<HashMap<(String, Lane), Slot>>,
     refreshing: tokio::sync::Mutex<()>,
@@ -191,9 +203,15 @@ impl Cluster {
 
     /// Like [`Cluster::unconnected`], with these buffers for every connection.
     pub fn with_buffers(config: ClusterConfig, buffers: SocketBuffers) -> Self {
+        Self::secured(config, buffers, Connector::default())
+    }
+
+    /// Like [`Cluster::with_buffers`], with TLS or SASL for every connection.
+    pub fn secured(config: ClusterConfig, buffers: SocketBuffers, connector: Connector) -> Self {
         let inner = Inner {
             config,
             buffers,
+            connector,
             view: Mutex::default(),
             lines: Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
@@ -327,7 +345,14 @@ impl Cluster {
         {
             return Err(error.clone());
         }
-        match Connection::open_with(place, &self.inner.config.connection, self.inner.buffers).await {
+        match Connection::open_with(
+            place,
+            &self.inner.config.connection,
+            self.inner.buffers,
+            &self.inner.connector,
+        )
+        .await
+        {
             Ok(connection) => {
                 line.refused = None;
                 Ok(line.connection.insert(connection).clone())

@@ -97,7 +97,7 @@ fn records_without_effect_here_are_reported_and_outlive_snapshots() {
         cluster.restart(1).expect("it starts");
         cluster.settle();
         cluster.shut_down(1, MINUTE);
-        assert_eq!(cluster.reports.iter().filter(|(_, report)| report.contains("NOT ENFORCED")).count(), 2);
+        assert_eq!(cluster.reports.iter().filter(|(_, report)| report.contains("NOT ENFORCED")).count(), 1);
         let latest = snapshot::latest(&disk, METADATA).expect("listed").expect("a snapshot");
         let mut found = Vec::new();
         let reader = SnapshotReader::open(&disk, METADATA, latest).expect("opened").expect("there");
@@ -139,15 +139,19 @@ fn new_cluster_gets_the_features_that_kafka_formatted_and_loses_no_credential() 
         let bytes = snapshot::encode(SnapshotId { end: 0, epoch: 0 }, 0, 0, records);
         replace(&disk, "bootstrap.checkpoint", &bytes).expect("written");
     };
-    bootstrap(&[credential(1)]);
-    assert!(cluster.restart(1).expect_err("a credential").to_string().contains("--add-scram"));
-    bootstrap(&[feature("group.version", 1)]);
+    bootstrap(&[feature("group.version", 1), credential(1)]);
     cluster.restart(1).expect("it starts");
     cluster.settle();
     assert_eq!(cluster.node(1).image().features().get("group.version"), Some(&1));
     cluster.kill(1);
-    bootstrap(&[credential(1)]);
-    cluster.restart(1).expect("the file has no effect any more");
+    bootstrap(&[credential(2)]);
+    cluster.restart(1).expect("it starts");
+    cluster.settle();
+    assert_eq!(
+        Vec::from_iter(cluster.node(1).kept().records()),
+        [credential(1)],
+        "the file has no effect any more"
+    );
 }
 
 #[test]

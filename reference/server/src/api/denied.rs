@@ -39,6 +39,11 @@ pub(super) fn respond(call: Call<'_>, body: Bytes) -> Handled<ResponseAction> {
         ApiKey::Fetch if header.version < fetch::IDS_SINCE => {
             whole!(FetchRequest, responses = fetch::refuse_all(decode(header, body)?, ERROR))
         }
+        ApiKey::AlterUserScramCredentials => refused::<wire::AlterUserScramCredentialsRequest>(call, body),
+        ApiKey::DescribeUserScramCredentials => {
+            let results = super::scram_credentials::undescribed(&decode(header, body)?, ERROR);
+            whole!(DescribeUserScramCredentialsRequest, error_message = message, results = results)
+        }
         ApiKey::DescribeClientQuotas => {
             whole!(DescribeClientQuotasRequest, error_message = message, entries = None)
         }

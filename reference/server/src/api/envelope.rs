@@ -20,10 +20,11 @@ use crate::principal::Principal;
 const KIND: ListenerKind = ListenerKind::Controller;
 
 /// The APIs that Kafka's brokers forward, of those that a controller serves.
-const FORWARDED: [ApiKey; 16] = [
+const FORWARDED: [ApiKey; 17] = [
     ApiKey::CreateAcls,
     ApiKey::DeleteAcls,
     ApiKey::AlterClientQuotas,
+    ApiKey::AlterUserScramCredentials,
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
     ApiKey::CreatePartitions,

@@ -3,16 +3,13 @@
 //! This is for admin requests, which the node does not send itself. Each gets its own connection.
 
 use std::fmt;
-use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::NodeId;
-use highwater_net::TcpStream;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::{ApiRequest, DecodeError, EncodeError, Str};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Context;
 use crate::controllers::Address;
@@ -37,24 +34,27 @@ impl fmt::Display for Unreachable {
 
 /// Sends a request to a controller at this address.
 pub(crate) async fn ask_at<R: ApiRequest>(
+    context: &Context,
     to: NodeId,
     address: Option<Address>,
     request: &R,
     version: i16,
     timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    ask_with::<R>(to, address, Frame::request(request, version, 0, Some(CLIENT)), version, timeout).await
+    ask_with::<R>(context, to, address, Frame::request(request, version, 0, Some(CLIENT)), version, timeout)
+        .await
 }
 
 /// Sends the frame of an `R` to a controller at this address.
 pub(super) async fn ask_with<R: ApiRequest>(
+    context: &Context,
     to: NodeId,
     address: Option<Address>,
     frame: Result<Frame, EncodeError>,
     version: i16,
     timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    decode_response::<R>(version, send(to, address, frame, timeout).await?)
+    decode_response::<R>(version, send(context, to, address, frame, timeout).await?)
         .map_err(|error| undecodable(to, &error))
 }
 
@@ -66,7 +66,7 @@ pub(crate) async fn ask_within<R: ApiRequest>(
     version: i16,
     timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    ask_at(to, context.node.controllers.address(to), request, version, timeout).await
+    ask_at(context, to, context.node.controllers.address(to), request, version, timeout).await
 }
 
 fn undecodable(from: NodeId, error: &DecodeError) -> Unreachable {
@@ -74,6 +74,7 @@ fn undecodable(from: NodeId, error: &DecodeError) -> Unreachable {
 }
 
 async fn send(
+    context: &Context,
     to: NodeId,
     address: Option<Address>,
     frame: Result<Frame, EncodeError>,
@@ -83,25 +84,18 @@ async fn send(
         address.ok_or_else(|| Unreachable(format!("controller {} has no known address", to.0)))?;
     let place = format!("controller {} at {host}:{port}", to.0);
     let frame = frame.map_err(|error| Unreachable(format!("the request to {place} has {error}")))?;
-    let response =
-        async { exchange(&mut TcpStream::connect((host.as_str(), port)).await?, &frame, ANSWER_MAX).await };
+    let response = async {
+        context
+            .node
+            .connectors
+            .controllers
+            .connect(&host, port)
+            .await?
+            .exchange(&frame.to_bytes(), ANSWER_MAX)
+            .await
+    };
     match tokio::time::timeout(time_limit, response).await {
         Ok(answer) => answer.map_err(|error| Unreachable(format!("{place}: {error}"))),
         Err(_) => Err(Unreachable(format!("{place} did not respond within {time_limit:?}"))),
     }
-}
-
-/// Sends a request, and reads a response of at most `length_max` bytes.
-pub(crate) async fn exchange(stream: &mut TcpStream, frame: &Frame, length_max: u32) -> io::Result<Bytes> {
-    stream.write_all(&frame.to_bytes()).await?;
-    let length = stream.read_u32().await?;
-    if length > length_max {
-        return Err(io::Error::other(format!("a response of {length} bytes, expected at most {length_max}")));
-    }
-    // The buffer grows as bytes arrive, not to the announced length.
-    let mut response = Vec::new();
-    if stream.take(length.into()).read_to_end(&mut response).await? < length as usize {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(response.into())
 }

@@ -30,7 +30,7 @@
 //! - The only broker settings that can change at runtime are the defaults for topics.
 //!
 //! # Not implemented
-//! - Moves between log directories, delegation tokens, SCRAM, client metrics, share groups, streams groups.
+//! - Moves between log directories, delegation tokens, client metrics, share groups, streams groups.
 //! - Documentation strings in DescribeConfigs, and loggers as resources.
 
 mod acls;
@@ -86,6 +86,8 @@ mod produce;
 mod raft_voters;
 mod rare;
 mod requester;
+pub(crate) mod sasl;
+mod scram_credentials;
 pub(crate) mod starting;
 mod sync_group;
 mod topics;
@@ -477,6 +479,8 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
     use ListenerKind::{Broker, Controller, OnZooKeeper};
     match api.into() {
         ApiKey::ApiVersions
+        | ApiKey::SaslHandshake
+        | ApiKey::SaslAuthenticate
         | ApiKey::Fetch
         | ApiKey::CreateTopics
         | ApiKey::CreatePartitions
@@ -496,6 +500,8 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter
         | ApiKey::AlterClientQuotas
+        | ApiKey::DescribeUserScramCredentials
+        | ApiKey::AlterUserScramCredentials
         | ApiKey::RemoveRaftVoter => {
             matches!(kind, Broker | Controller)
         }
@@ -554,7 +560,11 @@ pub(crate) fn decode<R: ApiRequest>(header: &ApiHeader, body: Bytes) -> Handled<
 }
 
 /// Encodes a response frame. An error is the reason to close the connection.
-fn frame<R: ApiRequest>(response: &R::Response, version: i16, correlation: i32) -> Result<Frame, String> {
+pub(crate) fn frame<R: ApiRequest>(
+    response: &R::Response,
+    version: i16,
+    correlation: i32,
+) -> Result<Frame, String> {
     Frame::response::<R>(response, version, correlation)
         .map_err(|error| format!("the response to {} v{version} has {error}", R::API_KEY.name()))
 }

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
-    UpdateFeaturesRequest,
+    AlterUserScramCredentialsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use highwater_wire::{ApiKey, ApiRequest};
 
@@ -21,7 +21,8 @@ use super::{
     assign_replicas_to_dirs, client_quotas, consumer_group_describe, delete_groups, delete_records, denied,
     describe_cluster, describe_configs, describe_groups, describe_log_dirs, describe_producers,
     describe_quorum, describe_topic_partitions, describe_transactions, envelope, find_coordinator, forwarded,
-    init_producer_id, leave_group, list_groups, list_transactions, offset_delete, raft_voters, zookeeper,
+    init_producer_id, leave_group, list_groups, list_transactions, offset_delete, raft_voters, sasl,
+    scram_credentials, zookeeper,
 };
 use crate::peer::serve;
 
@@ -90,6 +91,12 @@ fn begin(call: Call<'_>, body: Bytes) -> Handler<'_> {
         ApiKey::DescribeAcls => call.respond(body, acls::describe),
         ApiKey::CreateAcls => call.respond(body, acls::create),
         ApiKey::DeleteAcls => call.respond(body, acls::delete),
+        ApiKey::SaslHandshake => call.respond(body, sasl::handshake),
+        ApiKey::SaslAuthenticate => call.respond(body, sasl::authenticate),
+        ApiKey::DescribeUserScramCredentials => call.respond(body, scram_credentials::describe),
+        ApiKey::AlterUserScramCredentials => {
+            call.respond(body, forwarded::respond::<AlterUserScramCredentialsRequest>)
+        }
         ApiKey::DescribeClientQuotas => call.respond(body, client_quotas::describe),
         ApiKey::AlterClientQuotas => call.respond(body, forwarded::respond::<AlterClientQuotasRequest>),
         ApiKey::BrokerRegistration => call.begin(body, serve::broker_registration),

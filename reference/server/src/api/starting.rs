@@ -34,6 +34,8 @@ fn needs_metadata(api: ApiKey) -> bool {
     !matches!(
         api,
         ApiKey::ApiVersions
+            | ApiKey::SaslHandshake
+            | ApiKey::SaslAuthenticate
             | ApiKey::DescribeQuorum
             | ApiKey::AddRaftVoter
             | ApiKey::RemoveRaftVoter

@@ -1,7 +1,7 @@
 //! APIs that are advertised only so that they can be refused, as Kafka does when the feature is off.
 //!
 //! Clients report most missing APIs at once. For the ones here they do not: librdkafka retries a group heartbeat that it cannot send, silently and
-//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection.
+//! for ever.
 
 use std::ops::RangeInclusive;
 
@@ -20,22 +20,18 @@ pub(super) struct Unsupported {
     refusal: fn(&mut Output),
 }
 
-/// Controller listeners have the first [`OF_CONTROLLERS`].
-static APIS: [Unsupported; 3] = [
-    Unsupported { key: 17, versions: 0..=1, refusal: sasl_handshake },
+static APIS: [Unsupported; 2] = [
     Unsupported { key: 76, versions: 1..=1, refusal: share_group_heartbeat },
     Unsupported { key: 88, versions: 0..=0, refusal: streams_group_heartbeat },
 ];
-const OF_CONTROLLERS: usize = 1;
 
 pub(super) const NO_SHARE_GROUPS: &str = "this broker does not support share groups: use a consumer group";
 
-const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
-const FLEXIBLE: Form = Form { flexible: true, ..PLAIN };
+const FLEXIBLE: Form = Form { version: 0, flexible: true, nullable: true };
 
 /// The APIs that a listener of this kind refuses.
 pub(super) fn apis(kind: ListenerKind) -> &'static [Unsupported] {
-    if kind == ListenerKind::Controller { &APIS[..OF_CONTROLLERS] } else { &APIS }
+    if kind == ListenerKind::Controller { &[] } else { &APIS }
 }
 
 /// The refusal of the request in `frame`, if it is for one of these APIs.
@@ -49,12 +45,6 @@ pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &Bytes) 
         Ok(pieces) => ResponseAction::Ready(Frame { pieces }),
         Err(error) => ResponseAction::Close(format!("the error response for API {key} has {error}")),
     })
-}
-
-fn sasl_handshake(out: &mut Output) {
-    let mechanisms: Vec<Str> = Vec::new();
-    ErrorCode::ILLEGAL_SASL_STATE.0.put(PLAIN, out);
-    mechanisms.put(PLAIN, out);
 }
 
 fn share_group_heartbeat(out: &mut Output) {

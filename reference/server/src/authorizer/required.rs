@@ -89,6 +89,9 @@ pub(super) fn required(api: ApiKey, version: i16, listener: ListenerKind) -> Opt
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter
         | ApiKey::RemoveRaftVoter => OnCluster(&[Alter]),
+        ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => Nothing,
+        ApiKey::DescribeUserScramCredentials => OnCluster(&[Describe]),
+        ApiKey::AlterUserScramCredentials => OnCluster(&[Alter]),
         ApiKey::DescribeClientQuotas => OnCluster(&[DescribeConfigs]),
         ApiKey::AlterClientQuotas => OnCluster(&[AlterConfigs]),
         ApiKey::Vote

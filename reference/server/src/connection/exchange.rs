@@ -9,17 +9,18 @@ use std::task::{Context as Poller, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use highwater_net::{Incoming, ReadHalf, TcpStream, WriteHalf};
+use highwater_net::{Incoming, TcpStream};
+use highwater_security::{Acceptor, ReadHalf, Stream, WriteHalf, looks_like_tls};
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
+use super::authentication::{Authentication, Refused};
 use super::files::Sending;
 use super::memory::{MemoryPool, SILENCE_MAX};
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Client, Context, Later, RequestOutcome, ResponseAction};
-use crate::principal::Principal;
 use crate::runtime::Stopped;
 
 /// The maximum number of buffers per vectored write.
@@ -34,6 +35,9 @@ pub(super) struct ConnectionLimits<'a> {
     pub(super) idle_max: Option<Duration>,
     /// `queued.max.request.bytes`.
     pub(super) memory: &'a MemoryPool,
+    pub(super) acceptor: &'a Acceptor,
+    /// `socket.connection.setup.timeout.ms`.
+    pub(super) setup_timeout: Duration,
 }
 
 /// Why a connection ended.
@@ -51,9 +55,10 @@ impl End {
     /// Classifies an I/O error during `doing`. A client disconnecting counts as a normal close.
     fn broken(doing: &str, error: &io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
-                Self::Closed
-            }
+            io::ErrorKind::ConnectionReset
+            | io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::BrokenPipe
+            | io::ErrorKind::UnexpectedEof => Self::Closed,
             _ => Self::Because(format!("{doing}: {error}")),
         }
     }
@@ -138,22 +143,46 @@ impl ResponseQueue {
     }
 }
 
+const TOO_SLOW: &str = "it did not authenticate within socket.connection.setup.timeout.ms";
+
+/// Does the TLS handshake, if the listener has TLS.
+async fn accept<'a>(
+    socket: TcpStream,
+    terms: ConnectionLimits<'a>,
+    mut stage: watch::Receiver<Stage>,
+) -> Result<(Stream, Authentication<'a>), End> {
+    let accepted = tokio::select! {
+        biased;
+        accepted = timeout(terms.setup_timeout, terms.acceptor.accept(socket)) => accepted,
+        _ = stage.wait_for(|stage| *stage != Stage::Serving) => return Err(End::Closed),
+    };
+    let accepted = accepted.map_err(|_| End::Because(TOO_SLOW.to_owned()))?;
+    let (stream, user) = accepted.map_err(|error| End::broken("the handshake failed", &error))?;
+    Ok((stream, Authentication::new(terms.acceptor.sasl(), user.as_deref())))
+}
+
 /// Serves a connection until it ends.
 pub(super) async fn run(
     context: Arc<Context>,
     mut client: Client,
-    mut stream: TcpStream,
+    socket: TcpStream,
     terms: ConnectionLimits<'_>,
     stage: watch::Receiver<Stage>,
 ) -> End {
+    let (mut stream, mut authentication) = match Box::pin(accept(socket, terms, stage.clone())).await {
+        Ok(accepted) => accepted,
+        Err(end) => return end,
+    };
     let (reader, writer) = stream.split();
     let answers = ResponseQueue::default();
-    let clock = Clock::new(terms.idle_max);
+    let mut clock = Clock::new(terms.idle_max);
+    clock.authenticating(authentication.bytes_max().map(|_| terms.setup_timeout));
     let mut sleep = pin!(sleep_until(clock.deadline()));
     let clock = Mutex::new(clock);
     let mut cut = stage.clone();
     let mut cut = pin!(cut.wait_for(|stage| *stage == Stage::Cut));
-    let mut reading = pin!(read(&context, &mut client, reader, &answers, terms, &clock, stage));
+    let mut reading =
+        pin!(read(&context, (&mut client, &mut authentication), reader, &answers, terms, &clock, stage));
     let mut writing = Writing {
         context: &context,
         writer,
@@ -175,6 +204,8 @@ pub(super) async fn run(
                 end = Some(ended);
             }
             match writing.poll(poller) {
+                // A refused client may be gone before its response is written.
+                Poll::Ready(Err(End::Closed)) => return Poll::Ready(end.take().unwrap_or(End::Closed)),
                 Poll::Ready(Err(broken)) => return Poll::Ready(broken),
                 Poll::Ready(Ok(())) => {
                     // Every request has been answered.
@@ -196,7 +227,7 @@ pub(super) async fn run(
 /// Reads requests and starts handling them, until there is a reason to stop.
 async fn read(
     context: &Arc<Context>,
-    client: &mut Client,
+    (client, authentication): (&mut Client, &mut Authentication<'_>),
     mut reader: ReadHalf<'_>,
     answers: &ResponseQueue,
     terms: ConnectionLimits<'_>,
@@ -206,22 +237,32 @@ async fn read(
     let mut draining = pin!(stage.wait_for(|stage| *stage != Stage::Serving));
     let mut incoming = Incoming::for_batches(terms.request_bytes_max);
     let mut reserved = None;
+    // With TLS, records must pass through this process.
+    let files = reader.as_plain().map(|_| &answers.files);
     loop {
         loop {
-            let frame = match incoming.next_frame() {
+            let frame = match next_frame(&mut incoming, terms, authentication) {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
-                Err(length) => {
-                    let max = terms.request_bytes_max;
-                    return End::Because(format!(
-                        "a request of {length} bytes, expected 0 to {max} (socket.request.max.bytes)"
-                    ));
-                }
+                Err(reason) => return End::Because(reason),
             };
             answers.room().await;
             let timing = RequestTiming::by(&frame);
-            match api::answer_with(context, client, Principal::anonymous(), frame, Some(&answers.files)).await
-            {
+            if let Some(server) = authentication.intercepts(timing.key) {
+                reserved = None;
+                match Box::pin(authentication.answer(server, context, client.kind, frame)).await {
+                    Ok(frame) => answers.push(Slot::Ready(frame.pieces)),
+                    Err(Refused { cause, response }) => {
+                        answers.push(Slot::Ready(response.map(|frame| frame.pieces).unwrap_or_default()));
+                        return End::because(cause);
+                    }
+                }
+                if authentication.bytes_max().is_none() {
+                    clock.lock().unwrap_or_else(PoisonError::into_inner).authenticating(None);
+                }
+                continue;
+            }
+            match api::answer_with(context, client, &authentication.principal, frame, files).await {
                 ResponseAction::Ready(frame) => {
                     timing.answered(context);
                     answers.push(Slot::Ready(frame.pieces));
@@ -232,7 +273,7 @@ async fn read(
             }
             reserved = None;
         }
-        if let (None, Some(length)) = (&reserved, incoming.next_length()) {
+        if let (None, None, Some(length)) = (&reserved, authentication.bytes_max(), incoming.next_length()) {
             reserved = tokio::select! {
                 biased;
                 reserved = terms.memory.reserve(length) => reserved,
@@ -269,6 +310,30 @@ async fn read(
     }
 }
 
+/// The next request, if all of it has arrived. Fails as soon as its length is known to be too great.
+fn next_frame(
+    incoming: &mut Incoming,
+    terms: ConnectionLimits<'_>,
+    authentication: &Authentication<'_>,
+) -> Result<Option<Bytes>, String> {
+    let too_long = |prefix, max, key| {
+        if looks_like_tls(prefix) {
+            return "it began a TLS handshake, but this listener has no TLS: check security.protocol"
+                .to_owned();
+        }
+        format!("a request of {} bytes, expected 0 to {max} ({key})", i32::from_be_bytes(prefix))
+    };
+    if let Some(max) = authentication.bytes_max()
+        && let Some(prefix) = incoming.prefix()
+        && u32::from_be_bytes(prefix) as usize > max
+    {
+        return Err(too_long(prefix, max, "sasl.server.max.receive.size"));
+    }
+    incoming
+        .next_frame()
+        .map_err(|length| too_long(length.to_be_bytes(), terms.request_bytes_max, "socket.request.max.bytes"))
+}
+
 /// Reads the available bytes. The buffer is only allocated once the socket is readable.
 fn fill(
     poller: &mut Poller<'_>,
@@ -300,6 +365,7 @@ impl Writing<'_> {
                 Err(end) => return Poll::Ready(Err(end)),
             };
             if !self.out.has_remaining() {
+                ready!(self.flush(poller))?;
                 return if all { Poll::Ready(Ok(())) } else { Poll::Pending };
             }
             let mut slices = [io::IoSlice::new(&[]); SLICES_MAX];
@@ -327,6 +393,21 @@ impl Writing<'_> {
                 }
             }
         }
+    }
+
+    /// Sends what TLS still holds.
+    fn flush(&mut self, poller: &mut Poller<'_>) -> Poll<Result<(), End>> {
+        if self.writer.as_plain().is_some() {
+            return Poll::Ready(Ok(()));
+        }
+        let flushed = Pin::new(&mut self.writer).poll_flush(poller);
+        let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
+        if flushed.is_ready() {
+            clock.written();
+        } else {
+            clock.stalled();
+        }
+        flushed.map_err(|error| End::broken("writing", &error))
     }
 
     /// Takes the ready responses from the front of the queue. Returns whether it is now empty.
@@ -363,18 +444,23 @@ impl Writing<'_> {
     }
 }
 
-/// Tracks a connection's idle timeout and write timeout.
+/// Tracks a connection's timeouts for idling, writing and authenticating.
 ///
-/// One timer serves both. It is only reset when it fires, so requests cost no timer operations.
+/// One timer serves all. It is only reset when it fires, so requests cost no timer operations.
 struct Clock {
     idle_max: Option<Duration>,
     heard: Instant,
     stalled: Option<Instant>,
+    authenticated_by: Option<Instant>,
 }
 
 impl Clock {
     fn new(idle_max: Option<Duration>) -> Self {
-        Self { idle_max, heard: Instant::now(), stalled: None }
+        Self { idle_max, heard: Instant::now(), stalled: None, authenticated_by: None }
+    }
+
+    fn authenticating(&mut self, within: Option<Duration>) {
+        self.authenticated_by = within.and_then(|within| Instant::now().checked_add(within));
     }
 
     fn heard(&mut self) {
@@ -394,6 +480,7 @@ impl Clock {
         /// Effectively never.
         const NEVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
         let idle = self.heard + self.idle_max.unwrap_or(NEVER);
+        let idle = self.authenticated_by.map_or(idle, |limit| idle.min(limit));
         self.stalled.map_or(idle, |stalled| idle.min(stalled + WRITE_TIMEOUT))
     }
 }
@@ -415,6 +502,9 @@ fn overdue(
         let now = Instant::now();
         if clock.stalled.is_some_and(|stalled| stalled + WRITE_TIMEOUT <= now) {
             return Poll::Ready(End::Because(format!("it read nothing for {WRITE_TIMEOUT:?}")));
+        }
+        if clock.authenticated_by.is_some_and(|limit| limit <= now) {
+            return Poll::Ready(End::Because(TOO_SLOW.to_owned()));
         }
         if waiting {
             // A client that is waiting for a response is not idle.

@@ -16,8 +16,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_log::FileRange;
-use highwater_net::WriteHalf;
 use highwater_node::FetchRanges;
+use highwater_security::WriteHalf;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -77,8 +77,12 @@ impl Files {
         writer: &WriteHalf<'_>,
         sending: &mut Option<Sending>,
     ) -> Poll<io::Result<usize>> {
-        // A simulated disk has no ranges.
-        let socket: &TcpStream = writer.as_real().ok_or(io::ErrorKind::Unsupported)?.as_ref();
+        // A simulated disk has no ranges, and a connection with TLS gets none.
+        let socket: &TcpStream = writer
+            .as_plain()
+            .and_then(highwater_net::WriteHalf::as_real)
+            .ok_or(io::ErrorKind::Unsupported)?
+            .as_ref();
         let mut ranges = self.ranges();
         let Some(range) = ranges.front_mut() else { return Poll::Ready(Ok(0)) };
         let before = range.remaining();

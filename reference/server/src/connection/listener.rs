@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
 
 use highwater_net::{LogLimit, Refusal, Slot, Slots, TcpListener, TcpStream};
+use highwater_security::Acceptor;
 use socket2::SockRef;
 use tokio::sync::watch;
 
@@ -117,6 +118,7 @@ pub(crate) async fn listen(
     mut listener: TcpListener,
     kind: ListenerKind,
     name: Arc<str>,
+    acceptor: Arc<Acceptor>,
     context: Arc<Context>,
     gate: Arc<Gate>,
 ) {
@@ -125,7 +127,7 @@ pub(crate) async fn listen(
         tokio::select! {
             biased;
             _ = stage.wait_for(|stage| *stage != Stage::Serving) => return,
-            (stream, address) = listener.accept(&name) => admit(stream, address, kind, &name, &context, &gate),
+            (stream, address) = listener.accept(&name) => admit(stream, address, kind, &name, acceptor.clone(), &context, &gate),
         }
     }
 }
@@ -135,6 +137,7 @@ fn admit(
     address: SocketAddr,
     kind: ListenerKind,
     name: &Arc<str>,
+    acceptor: Arc<Acceptor>,
     context: &Arc<Context>,
     gate: &Arc<Gate>,
 ) {
@@ -156,6 +159,8 @@ fn admit(
             request_bytes_max: limits.request_bytes_max,
             idle_max: limits.connections_idle_max,
             memory: &gate.memory,
+            acceptor: &acceptor,
+            setup_timeout: limits.connection_setup_timeout,
         };
         let end = CONNECTION.scope(number, exchange::run(context, client, stream, terms, stage)).await;
         match end {

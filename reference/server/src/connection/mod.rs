@@ -9,7 +9,9 @@
 //!   until the node has taken it.
 //! - A connection has at most [`PIPELINE_MAX`] requests in flight, and at most [`UNWRITTEN_MAX`] bytes (plus
 //!   one response) waiting to be written. The server stops reading from a client that does not read.
-//! - A connection that is waiting for its client holds no buffers.
+//! - A connection that is waiting for its client holds no buffers, except for one TLS record.
+//! - A client has `socket.connection.setup.timeout.ms` for the TLS handshake, and as long for SASL. Until then it takes
+//!   nothing from `queued.max.request.bytes`, and its requests are limited by `sasl.server.max.receive.size`.
 //! - A connection ends when its client closes it, sends an invalid request, reads nothing for
 //!   [`WRITE_TIMEOUT`], or sends nothing for `connections.max.idle.ms` with no request in flight. The reason
 //!   is logged, at most 30 times a minute.
@@ -22,6 +24,7 @@
 //! - Above `max.connections`, Kafka closes the longest-idle connection or makes new ones wait. Here the new
 //!   connection is closed.
 
+mod authentication;
 mod exchange;
 mod files;
 mod listener;

@@ -5,8 +5,8 @@
 
 use highwater_core::partition::{PartitionError, PartitionFetched};
 use highwater_core::{EpochEnd, NO_EPOCH, NodeId, Offset};
-use highwater_net::TcpStream;
 use highwater_node::message::{ReplicaFetched, TopicPartition};
+use highwater_security::Stream;
 use highwater_wire::Str;
 use highwater_wire::messages::ListOffsetsRequest;
 use highwater_wire::messages::list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -41,7 +41,7 @@ pub(super) fn are_missing(fetched: &ReplicaFetched) -> bool {
 pub(super) async fn complete(
     shared: &Shared,
     leader: NodeId,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     fetched: &mut ReplicaFetched,
 ) -> Result<(), String> {
     let refused = fetched.answers.iter().filter(|(_, answer, _)| lacks_bounds(answer));
@@ -73,7 +73,7 @@ pub(super) async fn complete(
 /// node drops a refusal from another epoch.
 async fn list(
     shared: &Shared,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     followed: &[Followed],
     timestamp: i64,
 ) -> Result<Vec<Option<Offset>>, String> {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Waker;
 
 use highwater_core::NodeId;
-use highwater_net::TcpStream;
+use highwater_security::Stream;
 use highwater_wire::{ApiRequest, Str};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::sync::{mpsc, oneshot};
@@ -87,7 +87,7 @@ struct Broker {
 }
 
 /// An idle connection, and the version to use on it.
-type Connection = (TcpStream, i16);
+type Connection = (Stream, i16);
 
 impl Broker {
     async fn serve<R: Batched>(self: Arc<Self>, mut parts: mpsc::UnboundedReceiver<Queued<R>>) {
@@ -164,7 +164,9 @@ impl Broker {
 
     async fn connect<R: Batched>(&self) -> Result<Connection, String> {
         let address = broker_address(&self.node, self.config.inter_broker_listener.clone(), self.id).await?;
-        let mut stream = connect_to(address, self.config.limits.connection_setup_timeout).await?;
+        let mut stream =
+            connect_to(&self.node.connectors.brokers, address, self.config.limits.connection_setup_timeout)
+                .await?;
         let version = Versions::of(&mut stream, &self.client).await?.newest(R::API_KEY);
         if version < R::OLDEST {
             return Err(format!(

@@ -5,13 +5,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerRequest;
 use highwater_core::quorum::Request;
-use highwater_net::{Incoming, ReadHalf, TcpStream, WriteHalf};
+use highwater_net::Incoming;
 use highwater_node::message::{Input, PeerRequest, PeerResponse, ReplicaFetched};
 use highwater_quorum::kafka::{self, Untranslatable};
+use highwater_security::sasl::Session;
+use highwater_security::{Connector, ReadHalf, Stream, WriteHalf};
 use highwater_wire::header::correlation_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
@@ -64,7 +66,7 @@ pub(super) async fn run(
     let mut last_error: Option<String> = None;
     while let Some(first) = requests.recv().await {
         let (sent, out, versions) = (VecDeque::new(), Outgoing::default(), Versions::default());
-        let mut connection = Connection { to, versions, sent, next: 0, out };
+        let mut connection = Connection { to, versions, sent, next: 0, out, held: None };
         let broken = match open(&shared, to, lane, &first.request).await {
             Ok((mut stream, versions)) => {
                 last_error = None;
@@ -92,8 +94,9 @@ pub(super) async fn run(
                 }
             }
         }
-        for sent in connection.sent {
-            if fail(&shared, sent.correlation).await.is_err() {
+        let held = connection.held.map(|held| held.correlation);
+        for correlation in connection.sent.into_iter().map(|sent| sent.correlation).chain(held) {
+            if fail(&shared, correlation).await.is_err() {
                 return;
             }
         }
@@ -110,7 +113,7 @@ async fn open(
     to: NodeId,
     lane: Lane,
     first: &PeerRequest,
-) -> Result<(TcpStream, Versions), String> {
+) -> Result<(Stream, Versions), String> {
     let mut stream = connect(shared, to, lane).await?;
     if lane == Lane::Quorum {
         return Ok((stream, Versions::default()));
@@ -122,23 +125,30 @@ async fn open(
 }
 
 /// Connects to the peer's current address.
-async fn connect(shared: &Shared, to: NodeId, lane: Lane) -> Result<TcpStream, String> {
-    connect_to(address(shared, to, lane).await?, shared.connection_setup_timeout).await
+async fn connect(shared: &Shared, to: NodeId, lane: Lane) -> Result<Stream, String> {
+    let connectors = &shared.node.connectors;
+    let connector = if is_to_quorum(shared, lane) { &connectors.controllers } else { &connectors.brokers };
+    connect_to(connector, address(shared, to, lane).await?, shared.connection_setup_timeout).await
 }
 
-pub(super) async fn connect_to((host, port): Address, within: Duration) -> Result<TcpStream, String> {
-    let connecting = timeout(within, TcpStream::connect((host.as_str(), port)));
-    let stream = match connecting.await {
-        Ok(connected) => connected.map_err(|error| format!("connecting to {host}:{port}: {error}"))?,
-        Err(_) => return Err(format!("connecting to {host}:{port}: no response within {within:?}")),
-    };
-    stream.set_nodelay(true).map_err(|error| format!("setting TCP_NODELAY: {error}"))?;
-    Ok(stream)
+pub(crate) async fn connect_to(
+    connector: &Connector,
+    (host, port): Address,
+    within: Duration,
+) -> Result<Stream, String> {
+    match timeout(within, connector.connect(&host, port)).await {
+        Ok(connected) => connected.map_err(|error| format!("connecting to {host}:{port}: {error}")),
+        Err(_) => Err(format!("connecting to {host}:{port}: no response within {within:?}")),
+    }
+}
+
+/// Without a quorum controllers are brokers, too.
+fn is_to_quorum(shared: &Shared, lane: Lane) -> bool {
+    lane != Lane::ReplicaFetch && shared.has_quorum
 }
 
 async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16), String> {
-    // Without a quorum controllers are brokers, too.
-    if lane != Lane::ReplicaFetch && shared.has_quorum {
+    if is_to_quorum(shared, lane) {
         return shared
             .node
             .controllers
@@ -171,6 +181,8 @@ struct Connection {
     sent: VecDeque<Sent>,
     next: i32,
     out: Outgoing,
+    /// The next request. It waits here until the others are answered, if the SASL session has to be renewed.
+    held: Option<Sending>,
 }
 
 impl Connection {
@@ -178,23 +190,32 @@ impl Connection {
     async fn talk(
         &mut self,
         shared: &Shared,
-        stream: &mut TcpStream,
+        stream: &mut Stream,
         first: Sending,
         requests: &mut mpsc::UnboundedReceiver<Sending>,
     ) -> Result<(), Broken> {
-        self.send(shared, first).await?;
-        let (mut reader, mut writer) = stream.split();
+        self.held = Some(first);
         let mut incoming = Incoming::for_batches(RESPONSE_MAX);
+        let mut is_flushed = true;
         loop {
+            if self.held.is_some()
+                && self.is_ready(shared, stream).await?
+                && let Some(request) = self.held.take()
+            {
+                self.send(shared, request).await?;
+                is_flushed = false;
+            }
+            let (mut reader, mut writer) = stream.split();
             let deadline = self.sent.front().map(|sent| sent.deadline);
             tokio::select! {
                 biased;
-                request = requests.recv() => match request {
-                    Some(request) => self.send(shared, request).await?,
+                request = requests.recv(), if self.held.is_none() => match request {
+                    Some(request) => self.held = Some(request),
                     // Its last requests may announce its resignation.
                     None => return self.flush(&mut writer).await,
                 },
-                written = write(&mut writer, &mut self.out), if self.out.has_remaining() => {
+                written = write(&mut writer, &mut self.out), if !is_flushed => {
+                    is_flushed = true;
                     written.map_err(|error| Broken::Because(format!("writing: {error}")))?;
                 }
                 read = read(&mut reader, &mut incoming) => {
@@ -211,8 +232,22 @@ impl Connection {
         }
     }
 
+    /// Whether a request may be sent. Renews the session first, if that is due and nothing is in flight.
+    async fn is_ready(&self, shared: &Shared, stream: &mut Stream) -> Result<bool, Broken> {
+        if !stream.session.as_ref().is_some_and(Session::is_due) {
+            return Ok(true);
+        }
+        if self.sent.is_empty() {
+            let renewed = timeout(shared.connection_setup_timeout, stream.renew())
+                .await
+                .unwrap_or_else(|late| Err(late.into()));
+            renewed.map_err(|error| Broken::Because(format!("authenticating again: {error}")))?;
+        }
+        Ok(self.sent.is_empty())
+    }
+
     async fn flush(&mut self, writer: &mut WriteHalf<'_>) -> Result<(), Broken> {
-        let written = timeout(LAST_WORDS_MAX, writer.write_all_buf(&mut self.out)).await;
+        let written = timeout(LAST_WORDS_MAX, write(writer, &mut self.out)).await;
         match written {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(Broken::Because(format!("writing: {error}"))),
@@ -312,11 +347,10 @@ async fn until(deadline: Option<Instant>) {
     }
 }
 
+/// Cancel safe.
 async fn write(writer: &mut WriteHalf<'_>, out: &mut Outgoing) -> io::Result<()> {
-    match writer.write_buf(out).await? {
-        0 => Err(io::ErrorKind::WriteZero.into()),
-        _ => Ok(()),
-    }
+    writer.write_all_buf(out).await?;
+    writer.flush().await
 }
 
 async fn read(reader: &mut ReadHalf<'_>, incoming: &mut Incoming) -> io::Result<()> {

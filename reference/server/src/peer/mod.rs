@@ -37,9 +37,9 @@ use std::time::Duration;
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerRequest;
 use highwater_core::quorum;
-use highwater_net::TcpStream;
 use highwater_node::NodeConfig;
 use highwater_node::message::PeerRequest;
+use highwater_security::Stream;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::{ApiRequest, Str};
@@ -47,8 +47,8 @@ use tokio::sync::mpsc;
 
 pub(crate) use brokers::{Batched, Brokers};
 pub(crate) use directories::keep_assigned;
+pub(crate) use lane::connect_to;
 
-use crate::api::forward::exchange;
 use crate::controllers::Address;
 use crate::runtime::{NodeHandle, Peers};
 use crate::translate::SenderInfo;
@@ -186,7 +186,7 @@ impl Peers for TcpPeers {
 
 /// Sends a request of the lane's own on an idle connection, and waits for the response.
 async fn ask<R: ApiRequest>(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     request: &R,
     version: i16,
     client: &Str,
@@ -194,7 +194,7 @@ async fn ask<R: ApiRequest>(
     const RESPONSE_MAX: u32 = 16 << 20;
     let frame = Frame::request(request, version, -1, Some(client.clone()));
     let frame = frame.map_err(|error| format!("{} has {error}", R::NAME))?;
-    let response = exchange(stream, &frame, RESPONSE_MAX).await;
+    let response = stream.exchange(&frame.to_bytes(), RESPONSE_MAX).await;
     let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
     decode_response::<R>(version, response).map_err(|error| format!("the response to {} {error}", R::NAME))
 }

@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use highwater_net::TcpStream;
+use highwater_security::Stream;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{ApiHeader, decode_response};
 use highwater_wire::messages::api_versions::response::ApiVersion;
@@ -24,7 +24,7 @@ pub(super) struct Versions(Vec<ApiVersion>);
 
 impl Versions {
     /// Asks the peer on a new connection.
-    pub(super) async fn of(stream: &mut TcpStream, client: &Str) -> Result<Self, String> {
+    pub(super) async fn of(stream: &mut Stream, client: &Str) -> Result<Self, String> {
         Ok(Self(ask(stream, &ApiVersionsRequest::default(), 0, client).await?.api_keys))
     }
 

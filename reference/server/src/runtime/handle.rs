@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::catalog::Catalog;
 use super::leads::{CoordinatorTopic, Leads, LedPartitions, Term};
 use crate::controllers::Controllers;
+use crate::security::Connectors;
 
 /// A closure that reads the node.
 type Inspection = Box<dyn FnOnce(&Node<RealDisk>) + Send>;
@@ -77,6 +78,7 @@ pub struct NodeHandle {
     catalog: watch::Receiver<Catalog>,
     /// The controllers' addresses.
     pub(crate) controllers: Arc<Controllers>,
+    pub(crate) connectors: Arc<Connectors>,
 }
 
 /// The node has stopped, or stopped before it responded. The request's outcome is unknown.
@@ -105,8 +107,9 @@ impl NodeHandle {
         leads: Leads,
         catalog: watch::Receiver<Catalog>,
         controllers: Arc<Controllers>,
+        connectors: Arc<Connectors>,
     ) -> Self {
-        Self { jobs, tokens: Arc::default(), leads, catalog, controllers }
+        Self { jobs, tokens: Arc::default(), leads, catalog, controllers, connectors }
     }
 
     /// The metadata that the node last published.

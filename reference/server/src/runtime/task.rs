@@ -18,6 +18,7 @@ use super::handle::{Fetched, Job, NodeHandle};
 use super::leads::Observer;
 use super::trace::TraceFile;
 use crate::controllers::Controllers;
+use crate::security::Connectors;
 use crate::server::wall_ms;
 
 /// The maximum number of jobs handled before timers and outputs are processed.
@@ -72,13 +73,14 @@ pub(crate) async fn spawn<P: Peers>(
     jobs_max: usize,
     trace_file: Option<PathBuf>,
     controllers: Arc<Controllers>,
+    connectors: Arc<Connectors>,
     open: impl FnOnce(Instant) -> Result<Node<RealDisk>, OpenError> + Send + 'static,
     peers: impl FnOnce(NodeHandle) -> P,
 ) -> Result<NodeTask, OpenError> {
     let (sender, jobs) = mpsc::channel(jobs_max.max(1));
     let (observer, leads) = Observer::new();
     let catalog = watch::Sender::new(Catalog::default());
-    let handle = NodeHandle::new(sender, leads, catalog.subscribe(), controllers.clone());
+    let handle = NodeHandle::new(sender, leads, catalog.subscribe(), controllers.clone(), connectors);
     let (ending, ended) = watch::channel(None);
     let (opening, opened) = oneshot::channel();
     let peers = peers(handle.clone());

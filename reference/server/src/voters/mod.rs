@@ -131,7 +131,7 @@ async fn probe(
     let request = ApiVersionsRequest { client_software_name: name.clone(), client_software_version: name };
     let (address, version) =
         (context.node.controllers.pick(&voter.endpoints), *ApiVersionsRequest::VERSIONS.end());
-    let response = forward::ask_at(id, address, &request, version, forward::FORWARD_TIMEOUT).await?;
+    let response = forward::ask_at(context, id, address, &request, version, forward::FORWARD_TIMEOUT).await?;
     let feature = response.supported_features.iter().find(|feature| feature.name == KRAFT_FEATURE);
     (voter.kraft_version_min, voter.kraft_version_max) =
         feature.map_or((0, 0), |it| (it.min_version, it.max_version));

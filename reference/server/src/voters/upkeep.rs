@@ -163,7 +163,12 @@ async fn ask(
                 incarnation_id: incarnation,
                 zk_migration_ready: false,
                 listeners: own
-                    .map(|(name, host, port)| Listener { name, host, port, security_protocol: 0 })
+                    .map(|(name, host, port)| Listener {
+                        security_protocol: context.config.security_protocol(&name),
+                        name,
+                        host,
+                        port,
+                    })
                     .collect(),
                 features: features().map(feature).collect(),
             };

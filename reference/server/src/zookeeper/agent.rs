@@ -46,7 +46,7 @@ pub(crate) struct Dependencies {
 pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
     let Dependencies { config, zookeeper, client, origin, node, peers, .. } = surroundings;
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
-    let timeouts = channel::RequestTimeouts { setup, answer };
+    let channels = channel::ChannelConfig { connector: node.connectors.brokers.clone(), setup, answer };
     let me = config.node.node_id;
     let (pending, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
@@ -60,8 +60,8 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
         peers,
         jobs: handle.jobs.clone(),
         client: None,
-        orders: ControllerChannelManager::new(me, timeouts),
-        timeouts,
+        orders: ControllerChannelManager::new(me, channels.clone()),
+        channels,
         obeyed: HashMap::new(),
         stopping: HashMap::new(),
         next: 0,
@@ -81,7 +81,7 @@ struct Driver {
     /// Feeds the task that awaits ZooKeeper's responses.
     pending_responses: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
     orders: ControllerChannelManager,
-    timeouts: channel::RequestTimeouts,
+    channels: channel::ChannelConfig,
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
@@ -258,7 +258,7 @@ impl Driver {
 
     fn ask_to_stop(&self, to: NodeId, broker_epoch: i64) {
         let (node, listener, jobs) = (self.node.clone(), self.listener.clone(), self.jobs.clone());
-        let (me, timeouts) = (self.me, self.timeouts);
+        let (me, channels) = (self.me, self.channels.clone());
         highwater_net::spawn(async move {
             let address = node.look(move |node| {
                 let broker = node.image().broker(to)?;
@@ -267,7 +267,7 @@ impl Driver {
             });
             let request = ControlledShutdownRequest { broker_id: me.0, broker_epoch };
             let still_led = match address.await {
-                Ok(Some(address)) => match channel::ask_once(&address, &request, me, timeouts).await {
+                Ok(Some(address)) => match channel::ask_once(&address, &request, me, &channels).await {
                     Ok(response) if response.error_code == 0 => Ok(response
                         .remaining_partitions
                         .into_iter()

@@ -5,11 +5,10 @@
 //! reports it gone, the queue is dropped.
 
 use std::collections::HashMap;
-use std::io;
 use std::time::Duration;
 
 use highwater_core::NodeId;
-use highwater_net::TcpStream;
+use highwater_security::{Connector, Stream};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::{ApiRequest, ErrorCode};
@@ -18,8 +17,8 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::api::forward::exchange;
 use crate::controllers::Address;
+use crate::peer::connect_to;
 
 /// The retry delay after a failure, as in Kafka.
 const RETRY: Duration = Duration::from_millis(100);
@@ -27,12 +26,13 @@ const RETRY: Duration = Duration::from_millis(100);
 /// The maximum response size.
 const RESPONSE_MAX: u32 = 64 << 20;
 
-/// The timeouts for another broker.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct RequestTimeouts {
-    /// For accepting a connection.
+/// How to reach another broker.
+#[derive(Debug, Clone)]
+pub(super) struct ChannelConfig {
+    pub(super) connector: Connector,
+    /// The timeout for accepting a connection.
     pub(super) setup: Duration,
-    /// For responding.
+    /// The timeout for responding.
     pub(super) answer: Duration,
 }
 
@@ -46,13 +46,13 @@ struct Lane {
 /// The request queues for all brokers.
 pub(super) struct ControllerChannelManager {
     me: NodeId,
-    timeouts: RequestTimeouts,
+    channels: ChannelConfig,
     lanes: HashMap<NodeId, Lane>,
 }
 
 impl ControllerChannelManager {
-    pub(super) fn new(me: NodeId, timeouts: RequestTimeouts) -> Self {
-        Self { me, timeouts, lanes: HashMap::new() }
+    pub(super) fn new(me: NodeId, channels: ChannelConfig) -> Self {
+        Self { me, channels, lanes: HashMap::new() }
     }
 
     /// Queues a request for a broker. If its broker epoch has changed, the earlier requests are dropped.
@@ -60,10 +60,10 @@ impl ControllerChannelManager {
         if self.lanes.get(&to).is_some_and(|lane| lane.broker_epoch != broker_epoch) {
             self.forget(to);
         }
-        let (me, timeouts) = (self.me, self.timeouts);
+        let (me, channels) = (self.me, self.channels.clone());
         let lane = self.lanes.entry(to).or_insert_with(|| {
             let (orders, receiver) = mpsc::unbounded_channel();
-            let task = highwater_net::spawn(send_requests(me, to, receiver, timeouts)).abort_handle();
+            let task = highwater_net::spawn(send_requests(me, to, receiver, channels)).abort_handle();
             Lane { broker_epoch, orders, task }
         });
         // The task only ends with its lane.
@@ -91,13 +91,13 @@ async fn send_requests(
     me: NodeId,
     to: NodeId,
     mut orders: mpsc::UnboundedReceiver<(Address, Order)>,
-    timeouts: RequestTimeouts,
+    channels: ChannelConfig,
 ) {
     let mut connection = None;
     while let Some((address, order)) = orders.recv().await {
         let mut is_reported = false;
         loop {
-            let error = match deliver(&mut connection, &address, &order, me, timeouts).await {
+            let error = match deliver(&mut connection, &address, &order, me, &channels).await {
                 Ok(ErrorCode::NONE) => break,
                 // There is a newer controller, or the broker has restarted. ZooKeeper will report it.
                 Ok(error) => {
@@ -120,11 +120,11 @@ async fn deliver(
     address: &Address,
     order: &Order,
     me: NodeId,
-    timeouts: RequestTimeouts,
+    channels: &ChannelConfig,
 ) -> Result<ErrorCode, String> {
     let connection = match connection {
         Some(connection) => connection,
-        None => connection.insert(Connection::open(address, me, timeouts).await?),
+        None => connection.insert(Connection::open(address, me, channels).await?),
     };
     let code = match order {
         Order::LeaderAndIsr(request) => connection.ask(request).await?.error_code,
@@ -142,27 +142,23 @@ pub(super) async fn ask_once<R: ApiRequest>(
     address: &Address,
     request: &R,
     me: NodeId,
-    timeouts: RequestTimeouts,
+    channels: &ChannelConfig,
 ) -> Result<R::Response, String> {
-    Connection::open(address, me, timeouts).await?.ask(request).await
+    Connection::open(address, me, channels).await?.ask(request).await
 }
 
 struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     client: String,
     correlation: i32,
     timeout: Duration,
 }
 
 impl Connection {
-    async fn open((host, port): &Address, me: NodeId, timeouts: RequestTimeouts) -> Result<Self, String> {
-        let describe = |error: io::Error| format!("connecting to {host}:{port}: {error}");
-        let connecting = timeout(timeouts.setup, TcpStream::connect((host.as_str(), *port))).await;
-        let stream =
-            connecting.map_err(|_| format!("connecting to {host}:{port}: no response"))?.map_err(describe)?;
-        stream.set_nodelay(true).map_err(describe)?;
+    async fn open(address: &Address, me: NodeId, channels: &ChannelConfig) -> Result<Self, String> {
+        let stream = connect_to(&channels.connector, address.clone(), channels.setup).await?;
         let client = format!("controller-{}", me.0);
-        Ok(Self { stream, client, correlation: 0, timeout: timeouts.answer })
+        Ok(Self { stream, client, correlation: 0, timeout: channels.answer })
     }
 
     /// Sends a request in its newest version, which Kafka brokers support from 3.4.
@@ -171,7 +167,7 @@ impl Connection {
         let version = *R::VERSIONS.end();
         let frame = Frame::request(request, version, self.correlation, Some(self.client.as_str().into()));
         let frame = frame.map_err(|error| format!("{} has {error}", R::NAME))?;
-        let response = timeout(self.timeout, exchange(&mut self.stream, &frame, RESPONSE_MAX)).await;
+        let response = timeout(self.timeout, self.stream.exchange(&frame.to_bytes(), RESPONSE_MAX)).await;
         let response = response.map_err(|_| format!("{}: no response in time", R::NAME))?;
         let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
         decode_response::<R>(version, response)

@@ -113,7 +113,13 @@ fn every_api_is_denied_to_a_client_without_acls() {
         let id = create(&mut admin, "t", 1, 1).await;
         let (t, mut controller) = (|| Str::from("t"), guest(server, "CONTROLLER").await);
         // These need nothing, or filter their response.
-        let mut covered = vec![ApiKey::ApiVersions, ApiKey::ListGroups, ApiKey::ListTransactions];
+        let mut covered = vec![
+            ApiKey::ApiVersions,
+            ApiKey::ListGroups,
+            ApiKey::ListTransactions,
+            ApiKey::SaslHandshake,
+            ApiKey::SaslAuthenticate,
+        ];
         macro_rules! deny {
             ($on:expr, $($request:expr),* $(,)?) => { $(covered.push(Box::pin(denied(&mut $on, $request)).await);)* };
         }
@@ -151,6 +157,8 @@ fn every_api_is_denied_to_a_client_without_acls() {
             with!(AlterConfigsRequest, resources = vec![Default::default()]),
             with!(DescribeConfigsRequest, resources = vec![Default::default()]),
             with!(AlterClientQuotasRequest, entries = vec![Default::default()]),
+            with!(AlterUserScramCredentialsRequest, deletions = vec![Default::default()]),
+            DescribeUserScramCredentialsRequest::default(),
             with!(DescribeTopicPartitionsRequest, topics = vec![Default::default()]),
             with!(
                 OffsetForLeaderEpochRequest,

@@ -52,7 +52,7 @@ fn newer_group_protocols_and_sasl_are_advertised_and_refused() {
         let handshake = &[0, 0, 0, 7, 0, 34][..];
         for (key, start, advice) in [(76, heartbeat, "share groups"), (17, handshake, "")] {
             assert!(advertised.iter().any(|api| api.api_key == key), "{key}");
-            send_raw(&mut connection, key, 1, &[0, 0, 0]).await;
+            send_raw(&mut connection, key, 1, &[0, 0, 0, 0]).await;
             let answer = connection.frame().await.expect("a response");
             assert!(
                 answer.starts_with(start) && String::from_utf8_lossy(&answer).contains(advice),

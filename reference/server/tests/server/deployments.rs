@@ -37,14 +37,18 @@ fn settings_that_no_listener_uses_are_warned_of_without_their_values() {
 #[test]
 fn security_that_is_asked_for_is_never_ignored() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
+    let secured = NODE.replace("CLIENT:PLAINTEXT", "client:sasl_ssl");
     let on_zookeeper = "broker.id=1\nzookeeper.connect=localhost\n";
     for (text, reason) in [
-        (NODE.replace("CLIENT:PLAINTEXT", "client:sasl_plaintext"), "CLIENT:SASL_PLAINTEXT"),
-        (NODE.replace("9093:PLAINTEXT", "9093:SSL"), "CONTROL-9093:SSL"),
-        (NODE.replace("listeners=", "listeners=unused://localhost:1,"), "UNUSED:SASL_SSL"),
+        (format!("{secured}ssl.client.auht=required"), "Did you mean ssl.client.auth?"),
+        (format!("{secured}listener.name.client.ssl.client.auth=yes"), "required"),
+        (format!("{secured}listener.name.client.plian.sasl.jaas.config=x"), "unknown key"),
+        (format!("{secured}delegation.token.secret.key=x"), "delegation tokens"),
+        (NODE.replace("UNUSED", "CLIENT"), "two protocols"),
+        (NODE.replace("CLIENT", "SSL").replace("listener.security", "#"), "CONTROL-9093, which is not in"),
+        (format!("{on_zookeeper}security.inter.broker.protocol=SSL"), "the inter-broker listener SSL"),
         (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "other authorizers are not supported"),
         (format!("{NODE}\u{feff}authorizer.class.name=Any"), "other authorizers are not supported"),
-        (format!("\u{feff}listeners=SSL://:9092\n{on_zookeeper}"), "uses SSL"),
         (format!("{on_zookeeper}zookeeper.ssl.client.enable=true"), "TLS to ZooKeeper"),
         (format!("{on_zookeeper}zookeeper.set.acl=true"), "SASL to ZooKeeper"),
         (format!("{on_zookeeper}{authorizer}"), "not supported on ZooKeeper"),
@@ -54,6 +58,17 @@ fn security_that_is_asked_for_is_never_ignored() {
         let error = read(&text).expect_err(&text);
         assert!(error.contains(reason), "{error}");
     }
+}
+
+#[test]
+fn listeners_own_security_settings_come_before_the_common_ones() {
+    let text = NODE.replace("CLIENT:PLAINTEXT", "CLIENT:SASL_SSL").replace("9093:PLAINTEXT", "9093:SSL")
+        + "listener.name.control-9093.ssl.keystore.type=PEM\nssl.keystore.type=JKS\nssl.client.auth=required";
+    let config = read(&text).unwrap();
+    let values = |name| Vec::from_iter(config.security_settings(name).into_values());
+    assert_eq!(values("CLIENT"), ["SASL_SSL", "JKS"]);
+    assert_eq!(values("CONTROL-9093"), ["SSL", "required", "PEM"]);
+    assert!(config.warnings[0].message.contains("listener.name.client.ssl.client.auth"));
 }
 
 #[test]

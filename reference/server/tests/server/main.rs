@@ -1,5 +1,6 @@
 //! Servers over real sockets, on ports assigned by the system.
 
+mod authentication;
 mod cluster;
 mod deployments;
 mod hostile;

@@ -3,23 +3,22 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use highwater_core::controller::{KeptRecord, ScramCredential};
 use highwater_log::METADATA;
 use highwater_log::disk::{RealDisk, replace};
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::{partition_metadata, snapshot};
+use highwater_security::sasl::Scram;
 use highwater_server_config::{Bootstrap, ServerConfig};
 
 use super::{FormatArgs, random_uuid, release, voters};
-use crate::{ExitKind, ToolError, now_ms, unsupported};
+use crate::{ExitKind, ToolError, now_ms};
 
 pub(super) fn run(
     args: &FormatArgs,
     config: &ServerConfig,
     out: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
-    if !args.add_scram.is_empty() {
-        unsupported::check("storage", "--add-scram")?;
-    }
     if config.node_id.0 < 0 {
         return Err(ToolError::Usage(
             "this broker gets its id from ZooKeeper and formats its directories itself; just start it."
@@ -29,6 +28,15 @@ pub(super) fn run(
     let voters = voters::initial(args, config)?;
     let (bootstrap, levels) =
         release::bootstrap(args, !config.bootstrap_servers().is_empty() && config.voters.is_empty())?;
+    let credentials = args.add_scram.iter().map(|text| credential(text)).collect::<Result<Vec<_>, _>>();
+    let credentials = credentials.map_err(|why| ToolError::Refused(format!("--add-scram: {why}.")))?;
+    if !credentials.is_empty()
+        && (bootstrap.metadata_version < ScramCredential::SINCE || config.zookeeper.is_some())
+    {
+        return Err(ToolError::Refused(
+            "--add-scram needs KRaft, at metadata.version 3.5-IV2 or later.".to_owned(),
+        ));
+    }
     let cluster_id = args.cluster_id.as_str();
     if cluster_id.is_empty() || cluster_id.trim() != cluster_id || cluster_id.chars().any(char::is_control) {
         return Err(ToolError::Refused(format!(
@@ -76,7 +84,7 @@ pub(super) fn run(
             "Formatting {kind} directory {} with metadata.version {release}.",
             directory.display()
         )?;
-        replace(&disk, Bootstrap::FILE, &bootstrap.encode_with(&levels, now_ms()))
+        replace(&disk, Bootstrap::FILE, &bootstrap.encode_with_credentials(&levels, &credentials, now_ms()))
             .map_err(|error| unwritable(directory, &error))?;
         if let Some(voters) = voters {
             snapshot::save_initial(&disk, METADATA, now_ms(), voters)
@@ -91,6 +99,18 @@ pub(super) fn run(
         meta_properties::save(&disk, &properties).map_err(|error| unwritable(directory, &error))?;
     }
     Ok(ExitKind::Success)
+}
+
+/// Reads an argument of `--add-scram`. An error quotes nothing of it.
+fn credential(text: &str) -> Result<KeptRecord, String> {
+    const FORM: &str = "expected SCRAM-SHA-256=[name=NAME,password=PASSWORD], or the same with SCRAM-SHA-512";
+    let (mechanism, list) =
+        text.trim().strip_suffix(']').and_then(|text| text.split_once("=[")).ok_or(FORM)?;
+    let scram = Scram::named(mechanism).ok_or(FORM)?;
+    let password = scram.parse_password(list)?;
+    let credential = scram.credential(password.salted.expose(), &password.salt, password.iterations);
+    let name = password.name.filter(|name| !name.is_empty()).ok_or(FORM)?;
+    Ok(ScramCredential::record(&name, scram.number(), Some(credential)).ok_or("the name is too long")?)
 }
 
 fn unwritable(directory: &Path, error: &dyn std::fmt::Display) -> ToolError {

@@ -118,8 +118,8 @@ pub struct FormatArgs {
     /// Start a quorum with these voters; give every one of them the same list
     #[arg(short = 'I', long, value_name = "ID@HOST:PORT:DIRECTORY,…")]
     pub initial_controllers: Option<String>,
-    /// Not supported: there is no authentication
-    #[arg(short = 'S', long, hide = true)]
+    /// Give a new cluster a user, as SCRAM-SHA-512=[name=NAME,password=PASSWORD]; may be repeated
+    #[arg(short = 'S', long, value_name = "CREDENTIAL")]
     pub add_scram: Vec<String>,
 }
 

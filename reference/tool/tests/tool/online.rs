@@ -28,7 +28,7 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
     broker.run("topics --create --topic t --partition 1 --command-config HOME/client");
     let produce = "produce --topic t --property parse.key=True --producer.config HOME/client";
     let (_, warnings) = broker.feed(produce, "\u{feff}a\t1\r\nb\t2\r".as_bytes());
-    assert_eq!(warnings, "warning: ssl.truststore.type has no effect: there is no TLS or SASL\n");
+    assert_eq!(warnings, "warning: ssl.truststore.type has no effect: security.protocol is PLAINTEXT\n");
     let consume =
         "consume --topic t --from-begin --max-messages 2 --timeout-ms -1 --formatter-config HOME/format";
     assert_eq!(broker.run(consume), "a\t→ 1\nb\t→ 2\n");
@@ -53,7 +53,7 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
         ("topics --list --command-config /dev/zero", "limit of 1 MiB"),
         ("groups --reset-offsets --group g --from-file /dev/zero", "limit of 64 MiB"),
         ("groups --reset-offsets --group h --topic t:9 --to-latest", "has no partition 9"),
-        ("consume --topic t --consumer-property security.protocol=SSL", "must be PLAINTEXT"),
+        ("consume --topic t --consumer-property security.protocol=SASL_PLAINTEXT", "Kerberos"),
         ("consume --topic t --consumer-property group.protocol=share", "expected classic or consumer"),
         ("consume --topic t --consumer-property group.remote.assignor=range", "with group.protocol=classic"),
         ("produce --topic t --property parse.key=yes", "expected true or false"),

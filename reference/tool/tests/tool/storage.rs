@@ -222,7 +222,7 @@ fn features_that_are_not_here_are_refused_by_name() {
         ),
         (&["-f", "x"], "--feature: found \"x\", expected FEATURE=LEVEL", 1),
         (&["--standalone"], "--standalone and --initial-controllers do not go with controller.quorum", 1),
-        (&["-S", "x"], "--add-scram is not supported: there is no authentication", 2),
+        (&["-S", "x"], "--add-scram: expected SCRAM-SHA-256=[", 1),
     ];
     for (more, expected, code) in cases {
         let (message, found) = node.refused(more);

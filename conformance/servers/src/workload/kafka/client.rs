@@ -247,7 +247,7 @@ impl Client {
             request_timeout: TIMEOUT,
             frame_bytes_max: RESPONSE_BYTES_MAX,
         };
-        let connection = Connection::open(address, &config).await?;
+        let connection = Connection::open_secured(address, &config, &self.shared.context.connector).await?;
         self.connections.insert(node, connection.clone());
         Ok(connection)
     }

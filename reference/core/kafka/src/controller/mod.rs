@@ -179,6 +179,8 @@ pub struct Controller {
     role: Role,
     /// The last quorum leader that this node followed, and when it was last heard from.
     former: Option<(NodeId, Instant)>,
+    /// See [`Controller::reserve_bootstrap_records`].
+    reserved: usize,
     effects: VecDeque<Effect>,
     completes_reassignments: bool,
 }
@@ -203,9 +205,16 @@ impl Controller {
             rng,
             role,
             former: None,
+            reserved: 0,
             effects,
             completes_reassignments: true,
         }
+    }
+
+    /// Makes a new cluster's first decision end in `count` no-op records. The driver writes the [`KeptRecord`]s of
+    /// `bootstrap.checkpoint` in their place, so that they are committed with the features or not at all.
+    pub fn reserve_bootstrap_records(&mut self, count: usize) {
+        self.reserved = count;
     }
 
     /// Replaces the applied state with a snapshot. An active controller ignores it.
@@ -438,7 +447,13 @@ impl Controller {
         // The abort is a separate decision, because a large takeover is a transaction and transactions cannot
         // nest.
         self.decide(|decision| decision.abort_transaction());
-        self.decide(|decision| decision.take_over());
+        let reserved = if self.image.metadata_version().is_none() { self.reserved } else { 0 };
+        self.decide(|decision| {
+            decision.take_over();
+            for _ in 0..reserved {
+                decision.record(NoOpRecord {});
+            }
+        });
     }
 
     fn session(&self, now: Instant, broker_epoch: i64, applied: Offset) -> Session {

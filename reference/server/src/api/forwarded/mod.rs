@@ -146,8 +146,14 @@ async fn send<R: Forwarded>(
     let timeout = left.min(context.config.limits.request_timeout).max(ATTEMPT_TIMEOUT_MIN);
     let answer = async {
         let Some(requester) = Requester::of(call) else {
-            let answer =
-                forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, timeout);
+            let answer = forward::ask_with::<R>(
+                context,
+                to,
+                context.node.controllers.address(to),
+                frame,
+                version,
+                timeout,
+            );
             return answer.await.map_err(|why| why.to_string());
         };
         match requester::ask(Some(&requester), context, to, request, version, timeout).await {

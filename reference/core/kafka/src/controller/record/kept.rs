@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use super::codec::{DecodeError, Reader, Wire, put_varint, tagged};
 use super::{FRAME_VERSION, MetadataRecord};
@@ -171,11 +172,18 @@ static SCHEMAS: [Schema; 8] = {
 };
 
 /// A record that is kept beside the image.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct KeptRecord {
     schema: &'static Schema,
     values: Vec<KeptValue>,
     bytes: Vec<u8>,
+}
+
+/// Leaves out the values, which may be secret.
+impl fmt::Debug for KeptRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct(self.schema.name).field("key", &self.key().1).finish_non_exhaustive()
+    }
 }
 
 impl KeptRecord {
@@ -307,7 +315,7 @@ fn read(kind: Type, reader: &mut Reader<'_>) -> Result<KeptValue, DecodeError> {
 /// no decision depends on it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KeptRecords {
-    latest: BTreeMap<(KeptKind, Vec<KeptValue>), KeptRecord>,
+    pub(super) latest: BTreeMap<(KeptKind, Vec<KeptValue>), KeptRecord>,
     transaction: Option<Vec<KeptRecord>>,
 }
 

@@ -22,6 +22,7 @@
 mod codec;
 mod kept;
 mod schema;
+mod scram;
 mod version;
 
 use alloc::vec::Vec;
@@ -30,6 +31,7 @@ pub use codec::DecodeError;
 use codec::{Reader, put_varint};
 pub use kept::{KeptKind, KeptRecord, KeptRecords, KeptValue};
 pub use schema::*;
+pub use scram::ScramCredential;
 pub use version::MetadataVersion;
 
 /// In a [`PartitionChangeRecord`], means that the leader and the leader epoch are unchanged.
