@@ -41,7 +41,8 @@ fn unclean_elections_lose_records_but_logs_still_match() {
 
 #[test]
 fn every_rule_matters_at_its_own_bounds() {
-    for &rule in Rule::value_variants() {
+    // The one that is left out takes a larger search, in the full test below.
+    for &rule in Rule::value_variants().iter().filter(|rule| **rule != Rule::RemovalMinIsr) {
         assert_report(&format!("isr --without {}", name(rule)), 1, "is violated after");
     }
 }
@@ -126,5 +127,6 @@ fn full_two_three_and_five_replicas_hold() {
     assert_holds("isr --nodes 2 --changes 4");
     assert_holds("isr");
     assert_holds("isr --reassignments 3");
+    assert_breaks("isr --without removal-min-isr", "enough-candidates");
     assert_holds("isr --nodes 5 --min-isr 3 --changes 1 --proposals 0");
 }
