@@ -87,6 +87,17 @@ fn of_several_rules_the_one_that_forbids_the_step_is_named() {
 }
 
 #[test]
+fn steps_before_the_forbidden_one_are_not_blamed() {
+    for (model, flaw, allowed) in [("kraft", "A03", 4), ("isr", "B15", 8), ("raft", "E19", 6)] {
+        let mut cut = trace(model, flaw);
+        cut["states"].as_array_mut().expect("states").truncate(allowed + 1);
+        let printed = explain(0, &cut.to_string(), &[]);
+        assert!(!printed.contains("forbids"), "{printed}");
+    }
+    prints(1, "check isr --flaw B20 --property durability", &["isr/elr/1 forbids step 6"]);
+}
+
+#[test]
 fn removed_guard_is_not_drawn() {
     let printed = prints(1, "check zk-controller --flaw B25", &["b1 ⇒ zk p0: elect, if version 0"]);
     assert!(!printed.contains("⇒ zk p0: elect, if controller epoch"), "{printed}");

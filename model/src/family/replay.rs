@@ -246,14 +246,16 @@ impl<F: Family> Replay for Comparison<'_, F> {
         }
         let (other, before, (action, taken)) =
             (F::new(self.model.bounds(), rules), state_at(self.walk, from), self.walk.steps[from]);
-        let mut steps = Vec::new();
+        let mut steps: Vec<Step> = Vec::new();
         for after in other.outcomes(before, action, &taken) {
-            let (step, own) = (
+            let (step, mut own) = (
                 Self::step(&other, before, &action, &after),
                 Self::step(self.model, before, &action, &taken),
             );
             // With the same outcome, only a missing message counts. A request may show a guard that made no difference.
             let sends_more = steps.is_empty() && step.events.len() > own.events.len();
+            // An outcome other than the search's own still differs from it, though no lane shows that.
+            own.scene.state = steps.first().unwrap_or(&step).scene.state.clone();
             steps.push(if after == taken && !sends_more { own } else { step });
         }
         steps

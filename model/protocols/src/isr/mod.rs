@@ -226,13 +226,13 @@ impl Family for Isr {
 
     #[inline]
     fn outcomes(&self, state: &State, action: Action, taken: &State) -> Vec<State> {
-        // A lower min.insync.replicas also leaves the ELR smaller, which in itself is harmless.
+        // A lower min.insync.replicas also leaves the ELR smaller, which is seldom what does the harm.
         let lower = Self { rules: Rules { min_isr: MinIsr::One, ..self.rules }, ..*self };
         if matches!(action, Action::Fence { .. } | Action::HandleAlter { .. })
             && taken.controller.isr.count_ones() < state.controller.isr.count_ones()
             && crate::family::outcomes(&lower, state, action, false).contains(taken)
         {
-            return vec![*taken];
+            return [crate::family::outcomes(self, state, action, false), vec![*taken]].concat();
         }
         let always_allowed = match action {
             Action::HandleFetch { slot } | Action::HandleResponse { slot } | Action::HandleAlter { slot }

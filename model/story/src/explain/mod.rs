@@ -133,10 +133,12 @@ impl Rule {
     }
 }
 
-/// A difference that shows in no lane or event counts only if there is no other. It may be a model's bookkeeping.
+/// A difference that shows in no lane or event counts only for a violation that has no other cause. It may be
+/// a model's bookkeeping.
 fn first_forbidden(story: &Story, rules: &[Rule], replay: &dyn Replay) -> Option<Forbidden> {
     let first_rule = rules.first()?;
-    [false, true].into_iter().find_map(|with_hidden| {
+    let passes: &[bool] = if words::ending(story) == Ending::Violation { &[false, true] } else { &[false] };
+    passes.iter().find_map(|&with_hidden| {
         let difference = |from: usize, restored| {
             let outcomes = replay.outcomes(from, restored);
             let all = outcomes.iter().map(|correct| Difference::between(story, from, correct, with_hidden));
