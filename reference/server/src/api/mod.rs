@@ -500,7 +500,6 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter
         | ApiKey::AlterClientQuotas
-        | ApiKey::DescribeUserScramCredentials
         | ApiKey::AlterUserScramCredentials
         | ApiKey::RemoveRaftVoter => {
             matches!(kind, Broker | Controller)
@@ -548,7 +547,7 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         ApiKey::LeaderAndIsr | ApiKey::UpdateMetadata | ApiKey::StopReplica | ApiKey::ControlledShutdown => {
             kind == OnZooKeeper
         }
-        ApiKey::DescribeClientQuotas => kind == Broker,
+        ApiKey::DescribeClientQuotas | ApiKey::DescribeUserScramCredentials => kind == Broker,
         _ => false,
     }
 }
