@@ -76,7 +76,7 @@ pub(crate) enum Subcommand {
     /// Look up a clause: its text, model rule, code, cases and flaws
     #[command(after_help = RULES_EXAMPLES)]
     Rules(RulesArguments),
-    /// Step through a model in the browser
+    /// Play with a model in the browser
     Explore(ExploreArguments),
     /// Run simulated clusters from seeds, under faults
     #[cfg(feature = "suite")]

@@ -187,11 +187,14 @@ pub(crate) struct RulesArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct ExploreArguments {
-    /// The model
+    /// The model to open; without one, the page lists the stories, models and flaws
     #[arg(value_parser = model_names())]
-    pub(crate) model: String,
+    pub(crate) model: Option<String>,
     #[command(flatten)]
     pub(crate) shape: Shape,
+    /// Serve Stateright's Explorer instead of the playground
+    #[arg(long, requires = "model")]
+    pub(crate) stateright: bool,
     /// The address to listen on
     #[arg(long, default_value = "127.0.0.1:3000")]
     pub(crate) address: SocketAddr,

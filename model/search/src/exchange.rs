@@ -5,10 +5,11 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytemuck::Pod;
 
+use super::Instant;
 use super::options::Progress;
 use super::outcome::Cut;
 use super::peers::{Payload, Peers, Share};

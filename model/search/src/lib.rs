@@ -117,6 +117,12 @@ pub mod parts {
     pub use crate::table::{Insertion, SEGMENTS, Table};
 }
 
+#[cfg(not(target_arch = "wasm32"))]
+use std::time::Instant;
+// In a browser, the standard library has no clock.
+#[cfg(target_arch = "wasm32")]
+use web_time::Instant;
+
 pub use checkpoint::{Checkpoints, Saved};
 pub use fingerprint::fingerprint;
 pub use liveness::liveness;

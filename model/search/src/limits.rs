@@ -2,8 +2,9 @@
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use super::Instant;
 use super::exchange::Exchange;
 use super::options::{Observer, Options, Progress};
 use super::outcome::Cut;

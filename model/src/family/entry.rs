@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::matrix::{self, ControlReport, FlawReport};
 use super::request::{Request, Resolved, RunScale, Searches, Switch, Usage, find_named, resolve};
+use super::stepper::{Stepper, StepperOf};
 use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
     self, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, SearchParameters,
@@ -25,6 +26,10 @@ pub trait Entry: Sync {
     fn plan(&self, request: &Request) -> Result<Vec<Box<dyn Planned>>, Usage>;
     /// Serves Stateright's Explorer. Does not return while it is serving.
     fn explore(&self, request: &Request, address: SocketAddr) -> Result<(), Usage>;
+    /// The requested model, to step by hand. It has the bounds of the safety search, unless only liveness is requested.
+    fn stepper(&self, _request: &Request) -> Result<Box<dyn Stepper>, Usage> {
+        Err(Usage(format!("{} cannot be stepped by hand", self.name())))
+    }
     /// Runs one flaw of the matrix by its id.
     fn check_flaw(&self, id: &str, options: &Options<'_>) -> Result<FlawReport, Usage>;
     /// Runs one control of the matrix by its name.
@@ -116,6 +121,13 @@ pub struct PropertyCard {
     pub summary: &'static str,
 }
 
+impl PropertyCard {
+    pub(super) fn of<F: Family>(property: &SpecProperty<F>) -> Self {
+        let SpecProperty { name, clause, summary, kind } = *property;
+        Self { name, kind: kind.name(), clause, summary }
+    }
+}
+
 /// A flaw, for lists.
 #[derive(Debug, Clone)]
 pub struct FlawCard {
@@ -177,7 +189,7 @@ impl<F> Of<F> {
     }
 }
 
-impl<F: Compiled> Entry for Of<F> {
+impl<F: Compiled<Rules: Send + Sync>> Entry for Of<F> {
     fn name(&self) -> &'static str {
         F::NAME
     }
@@ -214,10 +226,15 @@ impl<F: Compiled> Entry for Of<F> {
     }
 
     fn explore(&self, request: &Request, address: SocketAddr) -> Result<(), Usage> {
-        let resolved = resolve::<F>(request)?;
-        let model = seeded(F::new(resolved.safety, resolved.rules), request.from.as_deref())?;
-        model.checker().serve(address);
+        super::explorer::serve(self.stepper(request)?, address);
         Ok(())
+    }
+
+    fn stepper(&self, request: &Request) -> Result<Box<dyn Stepper>, Usage> {
+        let Resolved { rules, granularity, safety, liveness, .. } = resolve::<F>(request)?;
+        let bounds = if request.searches == Searches::Liveness { liveness } else { safety };
+        let model = seeded(F::new(bounds, rules), request.from.as_deref())?;
+        Ok(Box::new(StepperOf { properties: model.claims(), model, rules, granularity }))
     }
 
     fn check_flaw(&self, id: &str, options: &Options<'_>) -> Result<FlawReport, Usage> {
@@ -257,15 +274,7 @@ fn card<F: Family>() -> Card {
             .iter()
             .map(|rule| RuleCard { name: rule.name, clause: rule.clause, summary: rule.summary })
             .collect(),
-        claims: all_properties::<F>()
-            .iter()
-            .map(|property| PropertyCard {
-                name: property.name,
-                kind: property.kind.name(),
-                clause: property.clause,
-                summary: property.summary,
-            })
-            .collect(),
+        claims: all_properties::<F>().iter().map(PropertyCard::of).collect(),
         flaws: F::flaws().iter().map(flaw).collect(),
         controls: F::controls().iter().map(|control| (control.name, control.summary)).collect(),
         grains: F::grains().iter().map(|granularity| (granularity.name, granularity.summary)).collect(),
@@ -625,7 +634,7 @@ pub(super) fn run_search<F: Compiled>(model: &F, kind: SearchKind, options: &Opt
     }
 }
 
-fn bounds_by_name<F: Family>(model: &F) -> Map<String, Value> {
+pub(super) fn bounds_by_name<F: Family>(model: &F) -> Map<String, Value> {
     let bounds = Family::bounds(model);
     F::bound_table().iter().map(|bound| (bound.name.to_owned(), Value::from((bound.get)(&bounds)))).collect()
 }

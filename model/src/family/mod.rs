@@ -13,9 +13,11 @@
 mod catalogue;
 mod entry;
 mod execution;
+mod explorer;
 mod matrix;
 pub(crate) mod replay;
 mod request;
+pub mod stepper;
 
 pub use catalogue::{catalogue, find};
 pub use entry::{BoundCard, Card, Entry, FlawCard, Planned, PropertyCard, RuleCard};

@@ -26,13 +26,17 @@ macro_rules! explorer_views {
 
 /// Describes one step: its events as sentences, then the resulting state of each lane.
 pub fn step<M: Storyboard>(model: &M, before: &M::State, action: M::Action, after: &M::State) -> String {
-    let story = story(model, &Walk { start: *before, steps: vec![(action, *after)], loop_to: None });
+    describe(&story(model, &Walk { start: *before, steps: vec![(action, *after)], loop_to: None }))
+}
+
+/// Describes each step of a story, as [`step`] does.
+pub fn describe(story: &Story) -> String {
     let mut lines: Vec<String> = Vec::new();
     for step in &story.steps {
-        lines.extend(step.events.iter().map(|event| words::sentence(&story, event, false)));
+        lines.extend(step.events.iter().map(|event| words::sentence(story, event, false)));
         for (index, lane) in step.scene.lanes.iter().enumerate() {
             let fields = lane.fields.iter().map(|(name, value)| format!("{name}={value}"));
-            let parts: Vec<String> = [words::lane_name(&story, index).into_owned(), words::role(lane)]
+            let parts: Vec<String> = [words::lane_name(story, index).into_owned(), words::role(lane)]
                 .into_iter()
                 .chain(fields)
                 .chain(words::log_of(lane))
@@ -50,11 +54,16 @@ pub fn diagram<M: Storyboard>(model: &M, path: Path<M::State, M::Action>) -> Opt
     let (start, _) = *visited.first()?;
     let action_and_state = |pair: &[(M::State, Option<M::Action>)]| Some((pair[0].1?, pair[1].0));
     let steps = visited.windows(2).filter_map(action_and_state).collect();
-    let frame = Frame { standalone: false, ..Frame::default() };
-    Some(svg::render(&story(model, &Walk { start, steps, loop_to: None }), &frame))
+    Some(draw(&story(model, &Walk { start, steps, loop_to: None })))
 }
 
-fn story<M: Storyboard>(model: &M, walk: &Walk<M>) -> Story {
+/// Renders a story as [`diagram`] does.
+pub fn draw(story: &Story) -> String {
+    svg::render(story, &Frame { standalone: false, ..Frame::default() })
+}
+
+/// The story of a path that is about no property. Its scenes have no `state`.
+pub fn story<M: Storyboard>(model: &M, walk: &Walk<M>) -> Story {
     let heading = Heading {
         model: String::new(),
         switched: None,
