@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     /// The settings that the node or the server looks up in the metadata, besides the defaults of topics.
-    const APPLIED: [&str; 9] = [
+    const APPLIED: [&str; 11] = [
         "group.consumer.assignment.interval.ms",
         "log.cleaner.backoff.ms",
         "log.cleaner.dedupe.buffer.size",
@@ -141,6 +141,8 @@ mod tests {
         OVERRIDES,
         "producer.id.expiration.ms",
         "transaction.partition.verification.enable",
+        "follower.replication.throttled.rate",
+        "leader.replication.throttled.rate",
     ];
 
     #[test]
