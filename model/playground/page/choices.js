@@ -113,10 +113,12 @@ function actions(session, steps) {
   return [...new Set(steps.map(verb))].flatMap((label) => {
     const alike = steps.filter((choice) => verb(choice) === label);
     if (alike.length === 1) return alike.map((choice) => action(session, choice, label));
-    const variants = alike.map((choice) => {
-      const own = choice.sentences.filter((sentence) => !alike.every(({ sentences }) => sentences.includes(sentence)));
-      return action(session, choice, (own.length > 0 ? own : choice.sentences).join("; ") || label);
-    });
+    const brief = differences(
+      alike.map(({ sentences, events }) => sentences.filter((_, index) => events[index]?.event === "note")),
+    );
+    const isClear = !brief.includes("") && new Set(brief).size === alike.length;
+    const labels = isClear ? brief : differences(alike.map(({ sentences }) => sentences));
+    const variants = alike.map((choice, index) => action(session, choice, labels[index] || label));
     const summary = h(
       "summary",
       { class: classes({ button: true, next: alike.some((choice) => isNext(session, choice)) }) },
@@ -125,6 +127,13 @@ function actions(session, steps) {
     return [h("details", { class: "variants" }, summary, h("div", { class: "stack" }, variants))];
   });
 }
+
+/**
+ * For each list, the sentences that not all lists have.
+ * @param {string[][]} lists
+ */
+const differences = (lists) =>
+  lists.map((list) => list.filter((sentence) => !lists.every((other) => other.includes(sentence))).join("; "));
 
 /** @type {(session: Session, message: Message) => HTMLElement} */
 const route = ({ view: { lanes } }, { from, to }) => h("strong", {}, `${lanes[from]?.name} → ${lanes[to]?.name}`);

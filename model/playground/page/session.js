@@ -182,7 +182,9 @@ export class Session {
       const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
       h("a", { href, download: name }).click();
       URL.revokeObjectURL(href);
-      if (format === "scenario") tell("notice", `Replay it with: highwater replay ${name} --target reference`);
+      // The reference has no candidates for the election recipe.
+      const target = run.setup.model === "zk-election" ? "model" : "reference";
+      if (format === "scenario") tell("notice", `Replay it with: highwater replay ${name} --target ${target}`);
     });
   }
 }
