@@ -111,7 +111,7 @@ class Generator:
             "SaslHandshake": (1, lambda: {"Mechanism": self.pick("PLAIN", "")}),
             "SaslAuthenticate": (0, lambda: {"AuthBytes": "x"}),
             "DescribeUserScramCredentials": (0, lambda: {"Users": self.pick(None, [], self.some(self.credential), self.some(self.credential))}),
-            "AlterUserScramCredentials": (0, lambda: {"Deletions": self.pick([], self.some(self.credential)), "Upsertions": self.some(self.credential)}),
+            "AlterUserScramCredentials": (0, self.alter_credentials),
             "StreamsGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger"}),
             "ShareGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
         }
@@ -380,6 +380,10 @@ class Generator:
             "ResourceTypeFilter": kind, "ResourceNameFilter": self.pick(name, None), "PatternTypeFilter": pattern, "PrincipalFilter": None, "HostFilter": "*",
             "Operation": self.mostly(3, 0, 1), "PermissionType": self.mostly(3, 0, 2),
         }
+
+    def alter_credentials(self) -> Message:
+        """Never deletes one user and adds another: Kafka's brokers lose the new one if the other was the last of its mechanism."""
+        return dict.fromkeys(self.pick(["Upsertions"], ["Upsertions"], ["Deletions"], ["Deletions", "Upsertions"]), self.some(self.credential))
 
     def credential(self) -> Message:
         return {
