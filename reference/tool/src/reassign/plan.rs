@@ -27,10 +27,14 @@ pub(super) fn place(
     let mut plan = Assignment::new();
     for (of, old) in current.iter().filter(|(_, old)| old.iter().any(|id| replaced(*id))) {
         let mut new: Vec<i32> = old.iter().copied().filter(|id| !replaced(*id)).collect();
+        let kept = new.len();
         while new.len() < old.len() {
+            // A broker that leads little is saved for a place where it can lead.
+            let may_lead = replaced(old[0]) && new.len() == kept;
             let best = brokers.iter().filter(|(id, _)| !new.contains(id)).min_by_key(|&(id, rack)| {
                 let in_rack = new.iter().filter(|other| brokers.get(other) == Some(rack)).count();
-                (in_rack, count(&held, *id), count(&led, *id), !old.contains(id))
+                let leads = if may_lead { count(&led, *id) } else { usize::MAX - count(&led, *id) };
+                (in_rack, count(&held, *id), leads, !old.contains(id))
             });
             let Some((&id, _)) = best else {
                 return Err(ToolError::Refused(format!(
