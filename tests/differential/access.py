@@ -59,6 +59,13 @@ def filters(seed: int) -> Iterator[Operation]:
         yield Operation(pick(["CreateAcls", "CreateAcls", "DescribeAcls", "DescribeAcls", "DeleteAcls"]), 3, wanted | {"Creations": [one] * 2, "Filters": [wanted] * 2})
 
 
+def sent_from(host: str, operation: Operation) -> Operation:
+    """Kafka throws a NullPointerException and never answers when it denies a null list of users. An empty list means the same."""
+    if operation.api == "DescribeUserScramCredentials":
+        operation = replace(operation, body={"Users": operation.body.get("Users") or []})
+    return replace(operation, source=host)
+
+
 def sequences(layout: Layout, versions: Versions, seed: int) -> Iterator[tuple[str, list[Operation]]]:
     """Every API from every address. Other requests come in between, so that there is something to protect."""
     yield "filters", [grant(), *filters(seed)]
@@ -79,5 +86,5 @@ def sequences(layout: Layout, versions: Versions, seed: int) -> Iterator[tuple[s
             wanted = [(host, listener, api) for host in hosts[first : first + 5] for listener in versions for api in versions[listener] if api in generator.apis]
             operations = [grant(), *generator.sequence()[:40]]
             for host, listener, api in generator.random.sample(wanted, len(wanted)):
-                operations += [replace(generator.request(api, listener=listener), source=host), *generator.requests(generator.chance(0.3))]
+                operations += [sent_from(host, generator.request(api, listener=listener)), *generator.requests(generator.chance(0.3))]
             yield f"{make.__name__}-{seed + first}", [*operations, Operation("Audit")]
