@@ -177,7 +177,7 @@ def test_each_refusal_is_one_line_with_its_cause() -> None:
         before = logs().count(cause)
         assert cause not in login.tool("topics --list")
         wait_for_count(cause, before + 1)
-    for keystore, cause in [("foreign.pem", "not signed by one in the trust store"), ("expired.pem", "expired"), ("", "no certificates")]:
+    for keystore, cause in [("foreign.pem", "not signed by one in the trust store"), ("expired.pem", "Expired"), ("", "no certificates")]:
         before = logs().count(cause)
         assert "failed" in Login("SSL", keystore=keystore).tool("topics --list")
         wait_for_count(cause, before + 1)
