@@ -3,6 +3,7 @@
 
 mod action;
 mod adapter;
+mod cargo;
 mod check;
 mod cluster;
 mod compare;

@@ -1,16 +1,12 @@
 //! The release build has none of the historic bugs that `cargo test` builds in, and says how to get a build
 //! with them.
 
-use std::process::Command;
+use crate::cargo::cargo;
 
 /// Checks that `cargo run --release --` rejects these arguments.
 fn refused(arguments: &[&str]) {
-    let output = Command::new(env!("CARGO"))
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(["run", "--release", "--quiet", "--"])
-        .args(arguments)
-        .output()
-        .expect("cargo runs");
+    let output =
+        cargo().args(["run", "--release", "--quiet", "--"]).args(arguments).output().expect("cargo runs");
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{arguments:?}: {said}");
     assert!(said.contains("cargo build --release --features flaws"), "{arguments:?}: {said}");

@@ -18,6 +18,8 @@
 //! | those that are slow unoptimised, or that the release build rejects because it has no flaws | a test that makes a release build, ignored unless `.ci/run` runs it |
 //! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
+#[path = "../command/cargo.rs"]
+mod cargo;
 mod examples;
 #[path = "../../model/tutorial/src/lib.rs"]
 pub mod tutorial;
@@ -80,10 +82,7 @@ fn with_clients_examples_run_and_print_what_the_readme_shows() {
 }
 
 fn run_on_what_ships(is_chosen: fn(&Example) -> bool) {
-    let built = Command::new(env!("CARGO"))
-        .current_dir(root())
-        .args(["build", "--release", "--package", "highwater"])
-        .status();
+    let built = cargo::cargo().args(["build", "--release", "--package", "highwater"]).status();
     assert!(built.expect("cargo runs").success(), "what ships is built");
     let mut scene = Sandbox::new(&programs().with_file_name("release"));
     let mut of_what_ships = examples();
@@ -117,8 +116,8 @@ fn what_ships_as_the_checker_alone_runs_its_examples() {
         ("check kraft --processes 2", "--features full"),
         ("check kraft --scenario -", "cargo suite"),
     ] {
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.current_dir(root()).env("CARGO_TARGET_DIR", &target).arg("checker").args(words.split(' '));
+        let mut cargo = cargo::cargo();
+        cargo.env("CARGO_TARGET_DIR", &target).arg("checker").args(words.split(' '));
         let output = cargo.output().expect("cargo runs");
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && said.contains(remedy), "{words}: {said}");
