@@ -62,6 +62,10 @@ pub struct Connector {
     login: Option<Arc<Login>>,
 }
 
+// A reloaded store or a new token replaces the old one whole, so a panic leaves no half-changed state.
+impl std::panic::UnwindSafe for Connector {}
+impl std::panic::RefUnwindSafe for Connector {}
+
 impl Connector {
     /// Reads the stores that the settings name. That may block.
     ///
