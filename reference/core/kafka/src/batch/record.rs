@@ -80,6 +80,7 @@ impl<'a> Records<'a> {
         Self { renumbers: true, ..self }
     }
 
+    #[inline(always)]
     fn read(&mut self) -> Result<Record<'a>, RecordError> {
         let length = self.reader.varint().ok_or(RecordError::Truncated)?;
         let length = usize::try_from(length).map_err(|_| RecordError::Length)?;
@@ -112,6 +113,7 @@ impl<'a> Records<'a> {
 impl<'a> Iterator for Records<'a> {
     type Item = Result<Record<'a>, RecordError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
             let bytes = self.reader.remaining();
@@ -129,16 +131,23 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Headers<'a> {
+    #[inline(always)]
     fn parse(fields: &mut Reader<'a>) -> Result<Self, RecordError> {
         let count = fields.varint().ok_or(RecordError::Length)?;
         let count = usize::try_from(count).map_err(|_| RecordError::Headers)?;
         if count > fields.remaining() / HEADER_SIZE_MIN {
             return Err(RecordError::Headers);
         }
-        let bytes = fields.clone().take(fields.remaining()).unwrap_or_default();
-        for _ in 0..count {
-            Header::parse(fields)?;
+        if count == 0 {
+            return Ok(Self::default());
         }
+        let bytes = fields.clone().take(fields.remaining()).unwrap_or_default();
+        // A copy, so that `fields` can stay in registers.
+        let mut rest = fields.clone();
+        for _ in 0..count {
+            Header::parse(&mut rest)?;
+        }
+        *fields = rest;
         Ok(Self { count, bytes: &bytes[..bytes.len() - fields.remaining()] })
     }
 
@@ -170,6 +179,7 @@ impl<'a> Header<'a> {
 }
 
 /// Reads length-prefixed bytes. A negative length means null.
+#[inline(always)]
 fn nullable_bytes<'a>(reader: &mut Reader<'a>) -> Result<Option<&'a [u8]>, RecordError> {
     let length = reader.varint().ok_or(RecordError::Length)?;
     match usize::try_from(length) {

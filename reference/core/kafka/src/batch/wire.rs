@@ -9,14 +9,17 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
+    #[inline]
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
+    #[inline]
     pub(crate) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.rest.split_at_checked(count)?;
         self.rest = rest;
@@ -29,6 +32,7 @@ impl<'a> Reader<'a> {
         Some(*taken)
     }
 
+    #[inline]
     pub(crate) fn u8(&mut self) -> Option<u8> {
         self.array::<1>().map(|bytes| bytes[0])
     }
@@ -54,34 +58,48 @@ impl<'a> Reader<'a> {
     }
 
     /// An unsigned varint of at most 32 bits.
+    #[inline(always)]
     pub(crate) fn unsigned_varint(&mut self) -> Option<u32> {
         u32::try_from(self.unsigned(5)?).ok()
     }
 
     /// A zigzag varint of at most 32 bits.
+    #[inline(always)]
     pub(crate) fn varint(&mut self) -> Option<i32> {
         let raw = self.unsigned_varint()?;
         Some(((raw >> 1) as i32) ^ -((raw & 1) as i32))
     }
 
     /// A zigzag varint of at most 64 bits.
+    #[inline(always)]
     pub(crate) fn varlong(&mut self) -> Option<i64> {
         let raw = self.unsigned(10)?;
         Some(((raw >> 1) as i64) ^ -((raw & 1) as i64))
     }
 
+    /// A leader reads six of these for each record, and nearly all have one or two bytes.
+    #[inline(always)]
     fn unsigned(&mut self, bytes_max: usize) -> Option<u64> {
+        let value;
+        (value, self.rest) = match *self.rest {
+            [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
+            [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+            _ => Self::long_unsigned(self.rest, bytes_max)?,
+        };
+        Some(value)
+    }
+
+    fn long_unsigned(bytes: &[u8], bytes_max: usize) -> Option<(u64, &[u8])> {
         let mut value = 0_u64;
         for index in 0..bytes_max {
-            let byte = *self.rest.get(index)?;
+            let byte = *bytes.get(index)?;
             let bits = u64::from(byte & 0x7f);
             if index == 9 && bits > 1 {
                 return None;
             }
             value |= bits << (7 * index);
             if byte & 0x80 == 0 {
-                self.rest = &self.rest[index + 1..];
-                return Some(value);
+                return Some((value, &bytes[index + 1..]));
             }
         }
         None
