@@ -1,77 +1,105 @@
 #!/usr/bin/env python3
-"""Runs three of our servers and three of ZooKeeper's in turn, with the same client. Measures startup, memory, creates, sets and gets per second, and the time from SIGKILL of the leader to
-the next successful write.
+"""Compares three of our servers with three of ZooKeeper's, which are warmed up first. Both stay up and take turns under the same client.
 
-    against_zookeeper.py [--json FILE] WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: `highwater coordination`, with any flags
+Measures start-up, memory, creates, sets and gets per second, CPU time, and the time from SIGKILL of the leader to the next successful write.
 """
 
-import json
-import os
-import platform
-import statistics
-import subprocess
+import argparse
+import contextlib
 import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent.parent / "zookeeper"))
+sys.path.append(str(Path(__file__).parent.parent / "zookeeper"))
 
+from figures import HIGHWATER, Figures  # noqa: E402
 from kazoo.exceptions import KazooException, NodeExistsError  # noqa: E402
-from launched import TIED  # noqa: E402
+from launched_cluster import run  # noqa: E402
 from launched_ensemble import LaunchedEnsemble  # noqa: E402
 from mixed import client  # noqa: E402
 
 
-def measure(work, lib, load, command, kind):
-    found = {}
-    with LaunchedEnsemble(work, kind, command, lib) as ensemble:
-        began = time.monotonic()
-        ensemble.start()
-        ensemble.leader()
-        found["start, s"] = time.monotonic() - began
-        found["memory idle, MB"] = ensemble.memory_mb()
-        told = subprocess.run([*TIED, load, ensemble.hosts(), "30000"], capture_output=True, text=True, check=True)
-        for line in told.stdout.splitlines():
-            act, rate, *_ = line.split()
-            found[f"{act.lower()}, 1/s"] = float(rate)
-        found["memory after load, MB"] = ensemble.memory_mb()
-        leader = ensemble.leader()
-        writer = client(ensemble.hosts(*(server for server in ensemble.pids if server != leader)), timeout=20.0)
-        writer.create("/before")
-        began = time.monotonic()
-        ensemble.kill(leader)
-        while True:
-            try:
-                writer.create("/after")
-                break
-            except NodeExistsError:
-                break
-            except KazooException:
-                continue
-        found["write after the leader's end, s"] = time.monotonic() - began
-        writer.stop()
-        writer.close()
-    return found
+def load(figures: Figures, name: str, ensemble: LaunchedEnsemble, arguments: argparse.Namespace, is_measured: bool) -> None:
+    with figures.attempt(f"{name}, load"):
+        before = ensemble.processor_s()
+        lines = run([arguments.load, ensemble.hosts(), str(arguments.znodes)]).splitlines()
+        found = {f"{act.lower()}s a second": float(rate) for act, rate, *_ in map(str.split, lines)}
+        found["servers' CPU µs per request"] = (ensemble.processor_s() - before) * 1e6 / arguments.znodes / len(lines)
+        for figure, value in found.items():
+            if name == "zookeeper":
+                figures.trend(name, figure, value, is_measured)
+            if is_measured:
+                figures.add(name, figure, value)
 
 
-def main():
-    report = Path(sys.argv[2]) if sys.argv[1:2] == ["--json"] else None
-    work, lib, load, rounds, *command = sys.argv[3 if report else 1:]
-    results = {"zookeeper": [], "ours": []}
-    for _ in range(int(rounds)):
-        for kind, found in results.items():
-            found.append(measure(work, lib, load, command, kind))
-            print(kind, {what: round(value, 3) for what, value in found[-1].items()}, flush=True)
-    cpu = next((line.split(": ")[1] for line in open("/proc/cpuinfo") if line.startswith("model name")), "?").strip()
-    print(f"\n{cpu}, {os.cpu_count()} cores for servers and client, Linux {platform.release()}; median of {rounds}\n")
-    print("| | ZooKeeper 3.9.5 | Highwater |\n|---|---|---|")
-    figures = {}
-    for what in results["ours"][0]:
-        middle = [statistics.median(each[what] for each in results[kind]) for kind in ("zookeeper", "ours")]
-        print(f"| {what} | {middle[0]:.{0 if middle[0] > 20 else 2}f} | {middle[1]:.{0 if middle[1] > 20 else 2}f} |")
-        figures[what] = dict(zip(("zookeeper", "highwater"), middle))
-    if report:
-        report.write_text(json.dumps(figures))
+def fail_over(ensemble: LaunchedEnsemble, turn: int) -> float:
+    """Restarts the server that the last turn killed, and kills the leader."""
+    for server in ensemble.ports.keys() - ensemble.pids.keys():
+        ensemble.start(server)
+    leader = ensemble.leader()
+    writer = client(ensemble.hosts(*(server for server in ensemble.pids if server != leader)), timeout=20.0)
+    writer.create(f"/before-{turn}")
+    began = time.monotonic()
+    ensemble.kill(leader)
+    while True:
+        try:
+            writer.create(f"/after-{turn}")
+            break
+        except NodeExistsError:
+            break
+        except KazooException:
+            continue
+    took = time.monotonic() - began
+    writer.stop()
+    writer.close()
+    return took
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--warm-up", type=int, default=75, metavar="SECONDS", help="of ZooKeeper (default: 75)")
+    parser.add_argument("--znodes", type=int, default=30_000, help="that each round creates, sets and gets (default: 30000)")
+    parser.add_argument("--markdown", type=Path, metavar="FILE", help="keep the tables there as they grow")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="likewise, the medians")
+    parser.add_argument("work", help="a directory for data")
+    parser.add_argument("lib", help="the directory of ZooKeeper's jars")
+    parser.add_argument("load", help="the example `load` of reference/coordination")
+    parser.add_argument("rounds", type=int)
+    parser.add_argument("command", nargs=argparse.REMAINDER, help="`highwater coordination`, with any flags")
+    arguments = parser.parse_args()
+    if not arguments.command or min(arguments.rounds, arguments.znodes) < 1:
+        parser.error("expected a command, and at least one round and one znode")
+    return arguments
+
+
+def main() -> None:
+    arguments = parse()
+    figures = Figures("zookeeper", arguments.markdown, arguments.json)
+    with contextlib.ExitStack() as stack:
+        ensembles = {}
+        for name, kind in (HIGHWATER, "ours"), ("zookeeper", "zookeeper"):
+            ensemble = ensembles[name] = stack.enter_context(LaunchedEnsemble(f"{arguments.work}/{name}", kind, arguments.command, arguments.lib))
+            began = time.monotonic()
+            ensemble.start()
+            ensemble.leader()
+            figures.add(name, "start of three servers, s", time.monotonic() - began)
+            figures.add(name, "memory of a server, idle, MB", ensemble.memory_mb())
+        warm_rounds, deadline = 0, time.monotonic() + arguments.warm_up
+        while time.monotonic() < deadline and not figures.failures:
+            load(figures, "zookeeper", ensembles["zookeeper"], arguments, is_measured=False)
+            warm_rounds += 1
+        # So that both trees have the same size.
+        for _ in range(warm_rounds):
+            load(figures, HIGHWATER, ensembles[HIGHWATER], arguments, is_measured=False)
+        for turn in range(arguments.rounds):
+            for name in sorted(ensembles, reverse=turn % 2 == 1):
+                load(figures, name, ensembles[name], arguments, is_measured=True)
+        for name, ensemble in ensembles.items():
+            figures.add(name, f"memory of a server with {(warm_rounds + arguments.rounds) * arguments.znodes:,} znodes, MB", ensemble.memory_mb())
+            with figures.attempt(f"{name}, fail-over"), ensemble:
+                for turn in range(arguments.rounds):
+                    figures.add(name, "kill -9 of the leader to the next write, s", fail_over(ensemble, turn))
+    figures.finish()
 
 
 if __name__ == "__main__":

@@ -6,9 +6,7 @@ Real clients wait, back off and cache, so their timings reflect the client as mu
 import socket
 import struct
 
-PRODUCE, FETCH, METADATA, CREATE_TOPICS, DESCRIBE_QUORUM = 0, 1, 3, 19, 55
-# The default of a consumer's max.partition.fetch.bytes.
-FETCH_BYTES = 1 << 20
+PRODUCE, LIST_OFFSETS, METADATA, CREATE_TOPICS, DESCRIBE_QUORUM = 0, 2, 3, 19, 55
 CLUSTER_METADATA = b"__cluster_metadata"
 
 
@@ -145,30 +143,15 @@ class Node:
             taken += [(name, index) for index, error, _, _ in found if error == 0]
         return taken
 
-    def read_through(self, topic, end):
-        """Fetches partition 0 from its start up to the offset `end`, one request at a time. It reads only the headers of the batches."""
-        buffer, offset = memoryview(bytearray(2 * FETCH_BYTES)), 0
-        while offset < end:
-            body = struct.pack(">iiiibi", -1, 500, 1, 50 << 20, 0, 1) + text(topic) + struct.pack(">iiqi", 1, 0, offset, FETCH_BYTES)
-            self.send(FETCH, 4, body)
-            length, got = struct.unpack(">i", self._exactly(4))[0], 0
-            while got < length:
-                more = self.socket.recv_into(buffer[got:length])
-                if not more:
-                    raise ConnectionResetError("the node closed the connection")
-                got += more
-            answer = Reader(buffer)
-            answer.bytes(12 + len(text(topic)) + 8)
-            error, _, _, _, size = answer.take("hqqii")
-            if error or size <= 0:
-                raise OSError(f"fetching {topic} at {offset}: error {error}, {size} bytes")
-            at, stop = answer.at, answer.at + size
-            # Kafka's last batch may be cut off.
-            while at + 27 <= stop:
-                base, size, last = struct.unpack_from(">qi11xi", buffer, at)
-                at += 12 + size
-                if at <= stop:
-                    offset = base + last + 1
+    def high_watermark(self, topic):
+        """Of partition 0. Raises OSError unless this node leads it."""
+        answer = self.ask(LIST_OFFSETS, 1, struct.pack(">ii", -1, 1) + text(topic) + struct.pack(">iiq", 1, 0, -1))
+        answer.take("i")
+        answer.text()
+        _, _, error, _, offset = answer.take("iihqq")
+        if error:
+            raise OSError(f"listing the offsets of {topic}: error {error}")
+        return offset
 
     def create(self, name, partitions=1, leader_of=None):
         """Creates a topic with three replicas. `leader_of` gives the replicas of each partition, the leader first."""

@@ -32,7 +32,8 @@ class Launched:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.supervisor.communicate()
+        if self.supervisor.returncode is None:
+            self.supervisor.communicate()
 
     def read_answer(self) -> None:
         assert self.supervisor.stdout
@@ -61,10 +62,9 @@ class Launched:
         """The addresses of these nodes, or of all, as a client connection string."""
         return ",".join(f"127.0.0.1:{self.ports[node]}" for node in nodes or self.ports)
 
-    def memory_mb(self) -> float:
-        """The resident set of the largest node."""
-        pages = max(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in self.pids.values())
-        return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
+    def memory_mb(self, field: str = "VmRSS") -> float:
+        """The resident set of the largest node, or with "VmHWM" its peak."""
+        return max(int(Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0]) for pid in self.pids.values()) / 1024
 
     def processor_s(self) -> float:
         """User and system time of all nodes."""

@@ -3,13 +3,14 @@
 # mypy: allow-untyped-calls
 
 import re
+import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
 import kafka_wire
-from launched import Launched, toml
+from launched import TIED, Launched, toml
 
 # The commands that format and run a node.
 Commands = tuple[list[str], list[str]]
@@ -50,12 +51,11 @@ controller.quorum.fetch.timeout.ms=2000
 each = "{{id}}@{{host}}:{{port.controller}}"
 """
 
-# The same with TLS for the load and for replication. The probes keep their listener.
+# The same with a TLS listener besides.
 TLS_NODE = (
     NODE.replace('"controller"]', '"controller", "tls"]')
     .replace("listeners=", "listeners=SSL://{{host}}:{{port.tls}},")
     .replace("protocol.map=", "protocol.map=SSL:SSL,")
-    .replace("listener.name=PLAINTEXT", "listener.name=SSL")
 )
 
 
@@ -67,20 +67,29 @@ def note(what: str) -> None:
     print(f"  {time.strftime('%H:%M:%S')} {what}", flush=True)
 
 
-class LaunchedCluster(Launched):
-    """Three combined nodes of one system."""
+def run(command: Sequence[str | Path], seconds: int = 600) -> str:
+    """Runs a client, and returns its output."""
+    done = subprocess.run([*TIED, *command], capture_output=True, text=True, timeout=seconds, check=False)
+    if done.returncode != 0:
+        fail(f"{' '.join(map(str, command))}: {done.stderr[-2000:]}{done.stdout[-2000:]}")
+    return done.stdout
 
-    def __init__(self, name: str, highwater: str, work: Path, commands: Commands, settings: list[str], node: str = NODE) -> None:
+
+class LaunchedCluster(Launched):
+    """Three combined nodes of one system. Without `commands`, `node` has its own."""
+
+    def __init__(self, name: str, highwater: str, work: Path, commands: Commands | None, settings: list[str], node: str = NODE) -> None:
         self.name, self.work = name, work
-        storage, broker = commands
-        properties = "{{dir}}/server.properties"
-        setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
-        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{node}"
-        super().__init__(highwater, work, launch_file, settings)
+        if commands:
+            storage, broker = commands
+            properties = "{{dir}}/server.properties"
+            setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
+            node = f"setup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{node}"
+        super().__init__(highwater, work, f"cuts = []\n[node]\n{node}", settings)
 
     def tls_hosts(self) -> str:
         """The addresses of the listeners that TLS_NODE adds."""
-        files = "".join(path.read_text() for path in self.work.rglob("server.properties"))
+        files = "".join(path.read_text() for path in sorted(self.work.glob("hw-*/*/server.properties")))
         return ",".join(re.findall(r"^listeners=SSL://([^,]+)", files, re.MULTILINE)) or fail(f"{self.name}: no node has TLS")
 
     def start_all(self) -> float:
@@ -125,6 +134,17 @@ class LaunchedCluster(Launched):
                 if time.monotonic() > deadline:
                     fail(f"{self.name}: node {node} does not answer: {error}")
                 time.sleep(0.05)
+
+    def wait_for(self, what: str, is_done: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + 60
+        while not is_done():
+            if time.monotonic() > deadline:
+                fail(f"{self.name}: waited a minute for {what}")
+            time.sleep(0.02)
+
+    def high_watermark(self, topic: str) -> int:
+        """Of partition 0."""
+        return int(self.asked(lambda node: node.high_watermark(topic)))
 
     def wait_in_sync(self, topics: dict[str, int], live: int = 3) -> None:
         """Waits until all live brokers report a leader and `live` in-sync replicas for each partition."""

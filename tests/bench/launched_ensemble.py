@@ -12,6 +12,13 @@ from launched import Launched, toml
 NODE = """\
 ports = ["client", "quorum", "election"]
 files."data/myid" = "{{id}}"
+# ZooKeeper ships with the level INFO. Without a file, logback would log every request at DEBUG.
+files."logback.xml" = '''
+<configuration>
+<appender name="out" class="ch.qos.logback.core.ConsoleAppender"><encoder><pattern>%d %p %m%n</pattern></encoder></appender>
+<root level="INFO"><appender-ref ref="out"/></root>
+</configuration>
+'''
 files."zoo.cfg" = '''
 dataDir={{data}}
 clientPort={{port.client}}
@@ -37,7 +44,8 @@ class LaunchedEnsemble(Launched):
 
     def __init__(self, work: str, kind: str, ours: list[str], lib: str) -> None:
         # As zkServer.sh starts it.
-        java = ["java", "-Xmx1000m", "-cp", f"{os.path.abspath(lib)}/*", "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
+        java = ["java", "-Xmx1000m", "-Dlogback.configurationFile={{dir}}/logback.xml", "-cp", f"{os.path.abspath(lib)}/*"]
+        java += ["org.apache.zookeeper.server.quorum.QuorumPeerMain"]
         command = [*{"ours": ["{{highwater}}", *ours[1:]], "zookeeper": java}[kind], "{{dir}}/zoo.cfg"]
         shutil.rmtree(work, ignore_errors=True)
         super().__init__(ours[0], Path(work), f"protocol = 'zookeeper'\ncuts = []\n[node]\ncommand = {toml(command)}\n{NODE}", [])

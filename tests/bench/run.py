@@ -1,33 +1,31 @@
 #!/usr/bin/env python3
-"""Measures Highwater beside Stateright, Kafka and ZooKeeper, and prints one table with the spread between runs.
+"""Measures Highwater beside Stateright, Kafka and ZooKeeper, and prints Markdown tables with the spread between runs.
 
-It builds and fetches what it needs. Progress goes to standard error, the table to standard output. However it ends, its servers end too.
+It builds and fetches what it needs. Progress goes to standard error, the tables to standard output.
+Each part also keeps its tables in a file as they grow. However it ends, its servers end too.
 """
 
 import argparse
+import contextlib
 import json
 import os
-import platform
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+from figures import HIGHWATER, TITLES, Figures
 from launched import TIED
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-OURS = "highwater"
 MODELS = {"kip320": "kip320 (plain states)", "gossip": "gossip (heap states)", "election": "election (actors)"}
 
-# The figures of one run: by name, then by system.
-Figures = dict[str, dict[str, float]]
-# Performs one run in the given empty directory.
-Part = Callable[[Path], Figures]
+# Measures in the given directory, and writes its tables to the given file.
+Part = Callable[[Path, Path], None]
 
 
 def call(*command: str | Path, capture: bool = False) -> str:
@@ -39,9 +37,9 @@ def call(*command: str | Path, capture: bool = False) -> str:
     return done.stdout or ""
 
 
-def built(name: str, *target: str) -> Path:
-    """Builds a fully optimised executable."""
-    lines = call("cargo", "build", "--profile", "fast", "--message-format", "json-render-diagnostics", *target, capture=True)
+def built(name: str, profile: str, *target: str) -> Path:
+    """Builds an executable. `cargo install` uses the profile `release`, and `fast` optimises every crate."""
+    lines = call("cargo", "build", "--profile", profile, "--message-format", "json-render-diagnostics", *target, capture=True)
     messages = [json.loads(line) for line in lines.splitlines()]
     return Path(next(message["executable"] for message in messages if message.get("executable") and message["target"]["name"] == name))
 
@@ -52,83 +50,48 @@ def fetch(*scripts: str) -> None:
 
 
 def stateright(arguments: argparse.Namespace) -> Part:
-    program = arguments.any_model or built("any_model", "--package", "highwater-model", "--bench", "any_model")
+    program = arguments.any_model or built("any_model", "fast", "--package", "highwater-model", "--bench", "any_model")
 
-    def run(_: Path) -> Figures:
-        figures: Figures = {}
-        for model, title in MODELS.items():
-            found = {engine: json.loads(call(program, model, engine, "1", capture=True)) for engine in ("stateright", OURS)}
+    def run(_: Path, tables: Path) -> None:
+        figures = Figures("stateright", tables)
+        for model, title in list(MODELS.items()) * arguments.runs:
+            found = {engine: json.loads(call(program, model, engine, "1", capture=True)) for engine in ("stateright", HIGHWATER)}
             counts = {(each["unique"], each["generated"]) for each in found.values()}
             if len(counts) != 1:
                 raise SystemExit(f"FAILED: the counts of {model} differ: {found}")
             for key, unit in ("cpu_s", "CPU s"), ("memory_mb", "memory, MB"):
-                figures[f"{title}, {found[OURS]['unique']:,} states, {unit}"] = {engine: each[key] for engine, each in found.items()}
-        return figures
+                for engine, each in found.items():
+                    figures.add(engine, f"{title}, {each['unique']:,} states, {unit}", each[key])
+        figures.finish()
 
     return run
 
 
 def kafka(arguments: argparse.Namespace) -> Part:
-    highwater = arguments.highwater or built("highwater", "--package", "highwater")
+    highwater = arguments.highwater or built("highwater", "release", "--package", "highwater")
     fetch("kafka-common")
-    options = ["--turns", "1", *(["--quick", "--warm-up=12"] if arguments.quick else []), *arguments.kafka_option]
+    options = [f"--turns={arguments.runs}", *(["--quick", "--warm-up=12"] if arguments.quick else []), *arguments.kafka_option]
 
-    def run(work: Path) -> Figures:
-        call(sys.executable, HERE / "against_kafka.py", highwater, ROOT / "target/kafka/lib", work, "--json", work / "figures.json", *options)
-        return read(work / "figures.json")
+    def run(work: Path, tables: Path) -> None:
+        call(sys.executable, HERE / "against_kafka.py", highwater, ROOT / "target/kafka/lib", work, "--markdown", tables, *options)
 
     return run
 
 
 def zookeeper(arguments: argparse.Namespace) -> Part:
-    highwater = arguments.highwater or built("highwater", "--package", "highwater")
-    load = arguments.load or built("load", "--package", "highwater-coordination", "--example", "load")
+    highwater = arguments.highwater or built("highwater", "release", "--package", "highwater")
+    load = arguments.load or built("load", "fast", "--package", "highwater-coordination", "--example", "load")
     fetch("zookeeper-common", "kazoo-common")
+    options = [*(["--znodes=10000", "--warm-up=12"] if arguments.quick else []), *arguments.zookeeper_option]
 
-    def run(work: Path) -> Figures:
+    def run(work: Path, tables: Path) -> None:
         script = [ROOT / "target/kazoo/bin/python", HERE / "against_zookeeper.py"]
-        call(*script, "--json", work / "figures.json", work / "servers", ROOT / "target/zookeeper/lib", load, "1", highwater, "coordination")
-        return read(work / "figures.json")
+        call(*script, "--markdown", tables, *options, work, ROOT / "target/zookeeper/lib", load, str(arguments.runs), highwater, "coordination")
 
     return run
 
 
-def read(path: Path) -> Figures:
-    figures: Figures = json.loads(path.read_text())
-    return figures
-
-
-PARTS = {"stateright": ("Stateright", stateright), "kafka": ("Kafka", kafka), "zookeeper": ("ZooKeeper", zookeeper)}
-
-
-def number(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
-
-
-def spread(values: list[float], runs: int) -> str:
-    """Formats the median and the range, with a note if some runs gave no value."""
-    if not values:
-        return "no result"
-    notes = [f"{number(min(values))} to {number(max(values))}"] if len(values) > 1 else []
-    notes += [f"only {len(values)} of {runs} runs"] if len(values) < runs else []
-    return number(statistics.median(values)) + (f" ({'; '.join(notes)})" if notes else "")
-
-
-def rows(part: str, runs: list[Figures]) -> list[str]:
-    lines = []
-    for name in dict.fromkeys(name for run in runs for name in run):
-        found = [run.get(name, {}) for run in runs]
-        theirs, ours = ([each[system] for each in found if system in each] for system in (part, OURS))
-        ratios = [each[OURS] / each[part] for each in found if OURS in each and each.get(part)]
-        lines.append(f"| {PARTS[part][0]} | {name} | {' | '.join(spread(values, len(runs)) for values in (theirs, ours, ratios))} |")
-    return lines
-
-
-def machine() -> str:
-    lines = Path("/proc/cpuinfo").read_text().splitlines()
-    processor = next((line.split(":")[1].strip() for line in lines if line.startswith("model name")), platform.machine())
-    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
-    return f"{processor}, {os.cpu_count()} cores, {memory:.1f} GiB, Linux {platform.release()}, load {os.getloadavg()[0]:.1f} at the start"
+PARTS = {"stateright": stateright, "zookeeper": zookeeper, "kafka": kafka}
 
 
 def parse() -> argparse.Namespace:
@@ -139,13 +102,14 @@ def parse() -> argparse.Namespace:
 
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)}; all by default")
-    parser.add_argument("--runs", type=int, default=3, help="of each part, with new processes and directories (default: 3)")
-    parser.add_argument("--quick", action="store_true", help="beside Kafka, a third of the records and 1,000 partitions")
-    parser.add_argument("--work", type=Path, default=ROOT / "target/bench", help="where the servers keep their data (default: target/bench)")
+    parser.add_argument("--runs", type=int, default=3, help="of each measurement; the servers stay up between them (default: 3)")
+    parser.add_argument("--quick", action="store_true", help="a third of the records, 1,000 partitions, and too little warm-up to be fair")
+    parser.add_argument("--work", type=Path, default=ROOT / "target/bench", help="for the servers' data and the tables (default: target/bench)")
     parser.add_argument("--highwater", type=executable, help="use this command instead of building it")
     parser.add_argument("--load", type=executable, help="likewise, the example `load` of highwater-coordination")
     parser.add_argument("--any-model", type=executable, help="likewise, the benchmark `any_model` of highwater-model")
     parser.add_argument("--kafka-option", action="append", default=[], metavar="OPTION", help="for against_kafka.py, as in --kafka-option=--parts=load")
+    parser.add_argument("--zookeeper-option", action="append", default=[], metavar="OPTION", help="likewise, for against_zookeeper.py")
     arguments = parser.parse_args()
     arguments.parts = list(dict.fromkeys(arguments.parts or PARTS))
     for part in arguments.parts:
@@ -163,23 +127,22 @@ def main() -> None:
     # Every child ends with its parent (TIED), so Ctrl-C needs no more clean-up than any other signal.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     arguments = parse()
-    parts = {name: PARTS[name][1](arguments) for name in arguments.parts}
+    parts = {name: PARTS[name](arguments) for name in arguments.parts}
     arguments.work.mkdir(parents=True, exist_ok=True)
     work = Path(tempfile.mkdtemp(dir=arguments.work)).resolve()
-    print(f"Data and logs are in {work} until the benchmark succeeds.", file=sys.stderr)
-    where = machine()
-    found: dict[str, list[Figures]] = {name: [] for name in parts}
-    try:
-        for run in range(1, arguments.runs + 1):
-            for name, part in parts.items():
-                print(f"-- {name}, run {run} of {arguments.runs}", file=sys.stderr)
-                (work / f"{name}-{run}").mkdir()
-                found[name].append(part(work / f"{name}-{run}"))
-    finally:
-        # After a failure, what was measured is still shown.
-        print(f"{where}. Each cell is the median of the runs, and their range.\n")
-        print("| beside | figure | theirs | Highwater | Highwater / theirs |\n|---|---|---|---|---|")
-        print("\n".join(line for name, runs in found.items() for line in rows(name, runs)), flush=True)
+    print(f"Data and logs are in {work} until the benchmark succeeds. The tables stay in {work}-*.md.", file=sys.stderr)
+    failures = []
+    for name, part in parts.items():
+        tables = Path(f"{work}-{name}.md")
+        tables.touch()
+        try:
+            with contextlib.redirect_stdout(sys.stderr):
+                part(work / name, tables)
+        except SystemExit as failure:
+            failures.append(str(failure))
+        print(f"## Against {TITLES[name]}\n\n{tables.read_text()}", flush=True)
+    if failures:
+        raise SystemExit("\n".join(failures))
     shutil.rmtree(work)
 
 

@@ -1,0 +1,3 @@
+module highwater/tests/raw
+
+go 1.26.0
