@@ -50,12 +50,12 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--only", choices=[HIGHWATER, "kafka"], help="one system, while tuning it")
     parser.add_argument("--parts", default=",".join(PARTS), type=lambda text: set(text.split(",")), help="default: %(default)s")
     parser.add_argument("--baseline", metavar="HIGHWATER", help="another build of Highwater, to compare with instead of Kafka")
-    parser.add_argument("--warm-up", type=int, metavar="SECONDS", help="of Kafka: 200, and 330 for transactions; 6 with --quick")
+    parser.add_argument("--warm-up", type=int, metavar="SECONDS", help="of Kafka: 180, and 330 for transactions; 6 with --quick")
     parser.add_argument("--half-load", type=int, help="records/s for latencies, instead of half of the slowest system's rate with acks=all")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a property of Highwater's, while tuning it")
     parser.add_argument("--turns", type=int, help="instead of 3, or 1 with --quick")
-    parser.add_argument("--seconds", type=float, help="the longest that the raw generator produces at a time, instead of 1.5")
-    parser.add_argument("--megabytes", type=int, help="the most that it produces at a time, instead of 250; kcat sends 4,000 records for each")
+    parser.add_argument("--seconds", type=float, help="the longest that the raw generator produces at a time, instead of 1")
+    parser.add_argument("--megabytes", type=int, help="the most that it produces at a time, instead of 250; kcat sends 2,000 records for each")
     parser.add_argument("--topic-partitions", type=int, default=1000, help="of the large topics in fail-over and partitions (default: 1000)")
     parser.add_argument("--tls-replication", action="store_true", help="with --parts tls: TLS between the brokers too")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="keep the tables there as they grow")
@@ -65,7 +65,7 @@ def parse() -> argparse.Namespace:
         parser.error(f"--parts: found {', '.join(unknown)}, expected any of {', '.join(PARTS)}, plain")
     if arguments.tls_replication and arguments.parts != {"tls"}:
         parser.error("--tls-replication would change the other parts' figures; add --parts tls")
-    for option, full, quick in ("turns", 3, 1), ("seconds", 1.5, 0.5), ("megabytes", 250, 80):
+    for option, full, quick in ("turns", 3, 1), ("seconds", 1, 0.33), ("megabytes", 250, 80):
         if getattr(arguments, option) is None:
             setattr(arguments, option, quick if arguments.quick else full)
         elif getattr(arguments, option) <= 0:
@@ -120,7 +120,7 @@ class Comparison:
 
     def kfake(self) -> LaunchedCluster:
         """One broker, since kfake keeps one copy of a record however many it has."""
-        command = [str(self.built(HERE.parent.parent / "conformance/launch/kfake")), "-port={{port.client}}", "-data={{data}}", "-sync=false"]
+        command = [str(self.built(HERE.parent.parent / "conformance/launch/kfake")), "-port={{port.client}}"]
         cluster = LaunchedCluster("kfake", self.arguments.highwater, self.work / "kfake-load", None, [], f"command = {toml(command)}\n")
         cluster.start(1)
         cluster.connect(1, time.monotonic() + 60).close()
@@ -151,7 +151,7 @@ class Comparison:
                     self.throughput(clusters)
             for cluster in clusters if "fail-over" in arguments.parts else []:
                 with figures.attempt(f"{cluster.name}, fail-over"), cluster:
-                    fail_over(figures, cluster, arguments.turns, arguments.topic_partitions)
+                    fail_over(figures, cluster, arguments.topic_partitions)
 
     def throughput(self, clusters: list[LaunchedCluster]) -> None:
         arguments = self.arguments
@@ -161,7 +161,7 @@ class Comparison:
                 with self.figures.attempt("starting kfake"):
                     others.append(stack.enter_context(self.kfake()))
             throughput = Throughput(self.figures, self.clients(), clusters + others, workloads(arguments.parts))
-            throughput.warm_up(self.warm_up_s(200))
+            throughput.warm_up(self.warm_up_s(180))
             throughput.measure(arguments.turns)
             if "load" in arguments.parts:
                 throughput.latency(arguments.turns, arguments.half_load)

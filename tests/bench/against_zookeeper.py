@@ -57,7 +57,7 @@ def fail_over(ensemble: LaunchedEnsemble, turn: int) -> float:
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--warm-up", type=int, default=75, metavar="SECONDS", help="of ZooKeeper (default: 75)")
+    parser.add_argument("--warm-up", type=int, default=60, metavar="SECONDS", help="of ZooKeeper (default: 60)")
     parser.add_argument("--znodes", type=int, default=30_000, help="that each round creates, sets and gets (default: 30000)")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="keep the tables there as they grow")
     parser.add_argument("--json", type=Path, metavar="FILE", help="likewise, the medians")

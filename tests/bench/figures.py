@@ -13,7 +13,7 @@ from pathlib import Path
 from launched_cluster import note
 
 HIGHWATER = "highwater"
-TITLES = {"kafka": "Kafka 4.3.1", "zookeeper": "ZooKeeper 3.9.5", "stateright": "Stateright", HIGHWATER: "Highwater", "kfake": "kfake, one copy"}
+TITLES = {"kafka": "Kafka 4.3.1", "zookeeper": "ZooKeeper 3.9.5", "stateright": "Stateright", HIGHWATER: "Highwater", "kfake": "kfake, one copy in memory"}
 
 # The samples of one figure, by system.
 Row = dict[str, list[float]]

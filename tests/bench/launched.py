@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 from pathlib import Path
 from typing import Self
 
@@ -68,8 +69,8 @@ class Launched:
 
     def processor_s(self) -> float:
         """User and system time of all nodes."""
-        stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids.values()]
-        return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+        # The clock that clock_getcpuclockid gives. /proc counts in steps of 10 ms, which is all that some measurements take.
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids.values())
 
 
 def toml(value: str | list[str]) -> str:

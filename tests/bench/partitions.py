@@ -8,10 +8,13 @@ from launched_cluster import LaunchedCluster, Probe, fail
 from throughput import ALL, BASE, RATE, Clients
 
 
-def fail_over(figures: Figures, cluster: LaunchedCluster, turns: int, many: int) -> None:
+def fail_over(figures: Figures, cluster: LaunchedCluster, many: int) -> None:
     """Leaves one node dead."""
-    kills = [("kill -9 of a leader to an acknowledged record, 1 partition, s", 1, False)] * turns
-    kills += [("the same, 1 partition, led by the active controller, s", 1, True), (f"the same, leader of {many:,} partitions, s", many, False)]
+    kills = [
+        ("kill -9 of a leader to an acknowledged record, 1 partition, s", 1, False),
+        ("the same, 1 partition, led by the active controller, s", 1, True),
+        (f"the same, leader of {many:,} partitions, s", many, False),
+    ]
     for number, (figure, partitions, of_controller) in enumerate(kills, 1):
         cluster.wait_for("an active controller", lambda: cluster.asked(kafka_wire.Node.active_controller) in cluster.ports)
         controller = cluster.asked(kafka_wire.Node.active_controller)

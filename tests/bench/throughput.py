@@ -1,6 +1,7 @@
 """Producing and consuming with the raw generator (raw/) and with kcat: rates, CPU time and latency."""
 
 import contextlib
+import copy
 import itertools
 import json
 import os
@@ -59,9 +60,15 @@ class Clients:
         self.megabytes = min(megabytes, megabytes_without_write_back())
         note(f"a step produces for {seconds} s or {self.megabytes} MB")
         self.topics = (f"load{index}" for index in itertools.count())
-        self.lines, self.kcat_records = work / "records.txt", self.megabytes * 4_000
+        self.lines, self.kcat_records = work / "records.txt", self.megabytes * 2_000
         self.lines.write_bytes((b"x" * 100 + b"\n") * self.kcat_records)
         os.sync()
+
+    def longer(self) -> "Clients":
+        """With longer steps, so that a warm-up spends its time under load rather than on creating topics."""
+        clients = copy.copy(self)
+        clients.seconds *= 3
+        return clients
 
     def generate(self, verb: str, *options: str) -> Result:
         bounds = [f"-seconds={self.seconds / 2}"] if verb == "consume" else [f"-seconds={self.seconds}", f"-megabytes={self.megabytes}"]
@@ -137,7 +144,8 @@ class Throughput:
         with self.figures.attempt(f"{cluster.name}, {workload.name}"):
             if is_measured:
                 self.settle()
-            for step, result in self.clients.play(cluster, workload, self.plan[workload]).items():
+            clients = self.clients if is_measured else self.clients.longer()
+            for step, result in clients.play(cluster, workload, self.plan[workload]).items():
                 if cluster.name == "kafka" and workload in (BASE, TLS):
                     self.figures.trend(cluster.name, f"{workload.name}, {step}, {RATE}", result["records_per_s"] / 1000, is_measured)
                 if is_measured:

@@ -18,7 +18,6 @@ func main() {
 	var ports []int
 	settings := map[string]string{}
 	data := flag.String("data", "", "the directory of its logs")
-	sync := flag.Bool("sync", true, "flush each write")
 	flag.Func("port", "a broker's port; repeat it for each broker", func(text string) error {
 		port, err := strconv.Atoi(text)
 		ports = append(ports, port)
@@ -37,11 +36,9 @@ func main() {
 	options := []kfake.Opt{
 		kfake.Ports(ports...),
 		kfake.DataDir(*data),
+		kfake.SyncWrites(),
 		kfake.BrokerConfigs(settings),
 		kfake.WithLogger(kfake.BasicLogger(os.Stderr, kfake.LogLevelInfo)),
-	}
-	if *sync {
-		options = append(options, kfake.SyncWrites())
 	}
 	if settings["auto.create.topics.enable"] == "true" {
 		options = append(options, kfake.AllowAutoTopicCreation())
