@@ -1,5 +1,7 @@
 """How soon partitions accept records: after their leader is killed, and after thousands are created."""
 
+# mypy: allow-untyped-calls
+
 import time
 
 import kafka_wire

@@ -1,5 +1,7 @@
 """Producing and consuming with the raw generator (raw/) and with kcat: rates, CPU time and latency."""
 
+# mypy: allow-untyped-calls
+
 import contextlib
 import copy
 import itertools
