@@ -6,9 +6,11 @@ use bytes::{Buf, Bytes, BytesMut};
 const PREFIX: usize = 4;
 /// The minimum buffer for a read. Allocators cache blocks of this size.
 const SMALL_READ: usize = 1_000;
+/// What a length prefix alone can reserve.
+const PART_READ: usize = 8 << 10;
 
 /// Splits a byte stream into frames. It holds no memory between frames, and reserves memory as bytes arrive,
-/// not based on a frame's declared length.
+/// or as they did for recent frames, not based on a frame's declared length alone.
 #[derive(Debug)]
 pub struct Incoming {
     bytes: BytesMut,
@@ -18,17 +20,19 @@ pub struct Incoming {
     /// The reservation for the start of a frame. It tracks the size of recent reads, because a frame keeps
     /// its whole buffer alive.
     usual: usize,
+    /// The length of the largest recent frame.
+    largest: usize,
 }
 
 impl Incoming {
     /// For frames of at most `max` bytes that are usually small.
     pub fn new(max: usize) -> Self {
-        Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10), usual: SMALL_READ }
+        Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10), usual: SMALL_READ, largest: 0 }
     }
 
-    /// For frames of at most `max` bytes that carry record batches. A typical batch arrives in one read.
+    /// For frames of at most `max` bytes that carry record batches. A producer's five typical batches arrive in one read.
     pub fn for_batches(max: usize) -> Self {
-        Self { read: (32 << 10, 1 << 20), ..Self::new(max) }
+        Self { read: (120 << 10, 16 << 20), ..Self::new(max) }
     }
 
     /// The first four bytes, if they have arrived: a length, or ZooKeeper's four-letter word.
@@ -51,6 +55,7 @@ impl Incoming {
         if self.bytes.len() < PREFIX + length {
             return Ok(None);
         }
+        self.largest = length.max(self.largest - self.largest / 16);
         self.bytes.advance(PREFIX);
         let frame = self.bytes.split_to(length).freeze();
         self.let_go();
@@ -73,12 +78,14 @@ impl Incoming {
 
     /// The buffer for the next read, with free capacity.
     pub fn room(&mut self) -> &mut BytesMut {
-        let (least, most) = self.read;
         let wanted = match self.length() {
             // With doubling, a large frame is rarely moved, and a length prefix without data costs little.
             Ok(Some(length)) => {
                 let left = (PREFIX + length).saturating_sub(self.bytes.len());
-                left.min(self.bytes.len().clamp(least, most)).max(1)
+                let expected = self.bytes.len().max(2 * self.largest).clamp(PART_READ, self.read.1);
+                // A new buffer also has room for the frames that follow a short one.
+                let is_full = self.bytes.capacity() == self.bytes.len();
+                left.min(expected).max(if is_full { self.usual } else { 1 })
             }
             _ => {
                 self.usual = (self.usual - self.usual / 8).max(SMALL_READ);

@@ -24,6 +24,8 @@ use crate::reads::Reads;
 use crate::replica::{Emitted, Replica};
 use crate::sessions::Sessions;
 use crate::throttle::Throttles;
+use crate::unreplicated::Unreplicated;
+use crate::unwritten::Unwritten;
 use crate::waiting::WaitingFetches;
 use crate::{KRAFT_FEATURE, KRAFT_VERSION};
 
@@ -51,6 +53,8 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) reads: Reads,
     pub(crate) throttles: Throttles,
     pub(crate) produces: Produces,
+    pub(crate) unwritten: Unwritten,
+    pub(crate) unreplicated: Unreplicated,
     pub(crate) deletes: Deletes,
     pub(crate) producer_rules: producer::Rules,
     /// The guard of the latest verification.
@@ -145,6 +149,8 @@ impl<D: Disk> Broker<D> {
             reads: Reads::default(),
             throttles: Throttles::default(),
             produces: Produces::default(),
+            unwritten: Unwritten::default(),
+            unreplicated: Unreplicated::default(),
             deletes: Deletes::default(),
             producer_rules: producer::Rules::default(),
             last_guard: VerificationGuard::default(),

@@ -29,6 +29,7 @@ use crate::reads::Parked;
 use crate::replica::Replica;
 use crate::room::{ByteBudget, FetchReads};
 use crate::transactions::{FetchTransactions, IsolationLevel};
+use crate::unreplicated::Unreplicated;
 use crate::waiting::{DelayedFetch, Requester};
 
 /// A leader's response to a follower for one partition, with its record bytes.
@@ -265,7 +266,8 @@ impl<D: Disk> Broker<D> {
         }
         if let (Some(first), Some(end)) = (fetched.records.first(), end) {
             let failed = |error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error);
-            match room.read(&replica.log, part, first.base, end).map_err(failed)? {
+            let kept = |max| self.unreplicated.read(id, &replica.core, (first.base, end), max);
+            match room.read(&replica.log, part, first.base, end, kept).map_err(failed)? {
                 Some(Records::Bytes(read)) => bytes = read,
                 Some(Records::Range(range)) => room.range = Some(range),
                 None => {}
@@ -333,12 +335,16 @@ pub(crate) fn says_nothing_else(
 /// have to wait for the disk.
 pub(crate) fn bytes_from<D: Disk>(
     replica: &mut Replica<D>,
+    unreplicated: &Unreplicated,
     id: TopicPartition,
     fetch: &PartitionFetch,
 ) -> Result<Option<u64>, Fatal> {
     let (from, end) = (fetch.offset, replica.core.log().end());
     if from >= end {
         return Ok(Some(0));
+    }
+    if let Some(bytes) = unreplicated.bytes_from(id, &replica.core, from) {
+        return Ok(Some(bytes));
     }
     let bytes = replica.log.try_bytes_between(from, end);
     bytes.map_err(|error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error))

@@ -111,7 +111,7 @@ impl<D: Disk> Broker<D> {
         let reader = Reader::Replica { id: follower, broker_epoch };
         if let Some(replica) = self.replicas.get_mut(&id)
             && fetching::says_nothing_else(&replica.core, reader, true, &fetch)
-            && let Some(bytes) = fetching::bytes_from(replica, id, &fetch)?
+            && let Some(bytes) = fetching::bytes_from(replica, &self.unreplicated, id, &fetch)?
             && !self.sessions.note(follower, id, bytes)
         {
             replica.watch(follower);

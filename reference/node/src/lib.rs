@@ -124,6 +124,8 @@ mod tombstones;
 mod transactions;
 mod unclean;
 mod unidentified;
+mod unreplicated;
+mod unwritten;
 mod validate;
 mod view;
 mod voters;

@@ -344,6 +344,7 @@ impl<D: Disk> Node<D> {
 
     /// Does all the work that follows from a step, until none is left.
     fn settle(&mut self) -> Result<(), Fatal> {
+        self.broker.iter_mut().try_for_each(Broker::write_unwritten)?;
         loop {
             self.drain_quorum()?;
             self.catch_up_controller();
@@ -393,6 +394,7 @@ impl<D: Disk> Node<D> {
             broker.answer_waiting(&mut self.ports, image, token)?;
             busy = true;
         }
+        broker.unreplicated.trim(|id| Some(&broker.replicas.get(&id)?.core));
         broker.fetch_from_leaders(&mut self.ports, &self.config);
         if let Some((caller, request)) =
             broker.next_call(&mut self.ports, &self.config, self.metadata.applied)

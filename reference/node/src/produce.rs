@@ -168,6 +168,9 @@ impl<D: Disk> Broker<D> {
         id: TopicPartition,
         records: &Bytes,
     ) -> Result<Result<Produced, Refusal>, Fatal> {
+        if !self.unwritten.accepts(id) {
+            self.write_unwritten()?;
+        }
         let (Some(replica), Some(open)) = (self.replicas.get_mut(&id), self.produces.open.get_mut(&token))
         else {
             return Ok(Err(PartitionError::UnknownTopicOrPartition.into()));
@@ -183,7 +186,7 @@ impl<D: Disk> Broker<D> {
             }
             _ => validate(records, &replica.settings, now_ms, &mut open.budget),
         };
-        let Valid { mut bytes, count } = match validated {
+        let Valid { bytes, count } = match validated {
             Ok(valid) => valid,
             Err(refusal) => return Ok(Err(refusal)),
         };
@@ -198,16 +201,16 @@ impl<D: Disk> Broker<D> {
             Ok(extent) => extent,
             Err(error) => return Ok(Err(error.into())),
         };
-        batch::assign(&mut bytes, extent.base, extent.epoch)
-            .map_err(|error| failed(&replica.topic, id, error))?;
+        let bytes = self.unwritten.add(id, &bytes);
+        batch::assign(bytes, extent.base, extent.epoch).map_err(|error| failed(&replica.topic, id, error))?;
         let log_append_time = match replica.settings.timestamp_type {
             TimestampType::CreateTime => NO_TIMESTAMP,
             TimestampType::LogAppendTime => {
-                batch::stamp(&mut bytes, now_ms);
+                batch::stamp(bytes, now_ms);
                 now_ms
             }
         };
-        replica.append(&bytes).map_err(|error| failed(&replica.topic, id, error))?;
+        self.unwritten.append_last(replica).map_err(|error| failed(&replica.topic, id, error))?;
         replica.flush_if_due(id, ports);
         let log_start = replica.core.log().start();
         Ok(Ok(Produced { base: extent.base, log_append_time, log_start }))
@@ -215,6 +218,6 @@ impl<D: Disk> Broker<D> {
 }
 
 /// The fatal error for an accepted batch that cannot be appended.
-fn failed(topic: &str, id: TopicPartition, error: impl fmt::Display) -> Fatal {
+pub(crate) fn failed(topic: &str, id: TopicPartition, error: impl fmt::Display) -> Fatal {
     Fatal::new(format!("appending to {topic}-{}", id.partition), error)
 }

@@ -52,17 +52,17 @@ impl<D: Disk> Replica<D> {
         Ok(Produced { base, log_append_time: original.timestamp, log_start: self.core.log().start() })
     }
 
-    /// Appends records that the core has already accounted for.
+    /// Appends validated records that the core has already accounted for.
     pub(crate) fn append(&mut self, records: &[u8]) -> Result<(), LogError> {
-        self.log.append(records)?;
+        self.log.append_verified(records)?;
         self.producers.append(&self.log, records)
     }
 
-    /// Appends the batches of `incoming` that begin before `end`. `incoming` is the response to a fetch from
+    /// Appends the batches of `incoming` that begin before `end`. `incoming` is the validated response to a fetch from
     /// the log end.
     pub(crate) fn append_fetched(&mut self, incoming: &Bytes, end: Offset) -> Result<(), LogError> {
         let records = records::between(incoming, Offset::MIN, end);
-        self.log.append_replicated(&records)?;
+        self.log.append_replicated_verified(&records)?;
         self.producers.append(&self.log, &records)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use highwater_core::Offset;
 use highwater_log::disk::Disk;
 use highwater_log::{FileRange, Log, LogError, LogRead, ReadLimits, ReadState, Records};
@@ -62,13 +63,14 @@ impl ByteBudget {
     }
 
     /// Reads one partition's records between two offsets, and counts them. Returns `None` if they do not fit, or have
-    /// to be read on another thread first.
+    /// to be read on another thread first. `kept` may have them in memory, within a size.
     pub(crate) fn read<D: Disk>(
         &mut self,
         log: &Log<D>,
         part: &FetchPartition,
         from: Offset,
         to: Offset,
+        kept: impl FnOnce(usize) -> Option<Bytes>,
     ) -> Result<Option<Records>, LogError> {
         if self.left == 0 && self.total > 0 {
             return Ok(None);
@@ -76,7 +78,11 @@ impl ByteBudget {
         let max = self.left.min(part.max_bytes as usize);
         let mut limits = ReadLimits::new(to, max.max(1));
         limits.takes_range = self.takes_ranges;
-        let Some(records) = self.read_or_queue(log, part, from, limits)? else { return Ok(None) };
+        let records = match kept(max) {
+            Some(bytes) => Some(Records::Bytes(bytes)),
+            None => self.read_or_queue(log, part, from, limits)?,
+        };
+        let Some(records) = records else { return Ok(None) };
         let size = length(&records);
         // A batch that is larger than what may be sent goes first or not at all: nobody is stuck before it.
         if size > max && self.total > 0 {

@@ -159,7 +159,11 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Validates a marker. No setting of the topic applies, since a transaction must be able to end.
-    pub(crate) fn validate_marker(&self, sent: &[u8], transaction_version: i8) -> Result<Valid, Refusal> {
+    pub(crate) fn validate_marker<'a>(
+        &self,
+        sent: &'a [u8],
+        transaction_version: i8,
+    ) -> Result<Valid<'a>, Refusal> {
         let batch = RecordBatch::parse(sent).ok();
         let batch = batch.filter(|it| it.header().size == sent.len() && it.header().last_offset_delta == 0);
         let Some(mut marker) = batch.and_then(|batch| Marker::read(batch.header(), batch.payload())) else {
@@ -168,6 +172,6 @@ impl<D: Disk> Replica<D> {
         marker.transaction_version = transaction_version;
         let checked = self.producers.state().check_marker(self.producer_rules, &marker);
         checked.map_err(|error| refused(error.into(), error))?;
-        Ok(Valid { bytes: sent.to_vec(), count: 1 })
+        Ok(Valid { bytes: sent.into(), count: 1 })
     }
 }

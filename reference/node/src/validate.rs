@@ -19,8 +19,8 @@ use crate::settings::TopicSettings;
 pub(crate) const NO_TIMESTAMP: i64 = -1;
 
 /// A batch that may be appended once it has its offsets.
-pub(crate) struct Valid {
-    pub(crate) bytes: Vec<u8>,
+pub(crate) struct Valid<'a> {
+    pub(crate) bytes: Cow<'a, [u8]>,
     pub(crate) count: u32,
 }
 
@@ -61,12 +61,12 @@ impl Budget {
 
 /// Validates a producer's data for one partition. It must be a single batch, as Kafka requires since format
 /// 2.
-pub(crate) fn validate(
-    sent: &[u8],
+pub(crate) fn validate<'a>(
+    sent: &'a [u8],
     settings: &TopicSettings,
     now_ms: i64,
     budget: &mut Budget,
-) -> Result<Valid, Refusal> {
+) -> Result<Valid<'a>, Refusal> {
     let batch = one_batch(sent)?;
     let header = batch.header();
     let sent = &sent[..header.size];
@@ -77,7 +77,7 @@ pub(crate) fn validate(
     let codec = settings.compression.unwrap_or(header.codec());
     let is_misnumbered = |record| matches!(record, Err(RecordError::OffsetDelta { .. }));
     let (mut bytes, latest) = match check_records(records.clone(), settings, now_ms) {
-        Ok(latest) if codec == header.codec() => (sent.to_vec(), latest),
+        Ok(latest) if codec == header.codec() => (Cow::Borrowed(sent), latest),
         Ok(latest) => (compress(sent, &payload, codec, settings)?, latest),
         // Some old clients leave the offset deltas of compressed records at 0. Kafka renumbers them too.
         Err(_) if header.codec() != Codec::None && records.clone().any(is_misnumbered) => {
@@ -88,7 +88,7 @@ pub(crate) fn validate(
         Err(refusal) => return Err(refusal),
     };
     if latest != header.max_timestamp {
-        batch::set_max_timestamp(&mut bytes, latest);
+        batch::set_max_timestamp(bytes.to_mut(), latest);
     }
     Ok(Valid { bytes, count: header.count.cast_unsigned() })
 }
@@ -183,12 +183,12 @@ fn compress(
     records: &[u8],
     codec: Codec,
     settings: &TopicSettings,
-) -> Result<Vec<u8>, Refusal> {
+) -> Result<Cow<'static, [u8]>, Refusal> {
     let header = batch.first_chunk().ok_or_else(|| unsound(BatchError::Empty))?;
     let bytes = highwater_compression::assemble(header, records, codec, settings.gzip_level);
     let bytes = bytes.map_err(|error| refused(PartitionError::InvalidRecord, error))?;
     check_size(bytes.len(), settings, " in the topic's compression.type")?;
-    Ok(bytes)
+    Ok(bytes.into())
 }
 
 pub(crate) fn refused(error: PartitionError, message: impl ToString) -> Refusal {

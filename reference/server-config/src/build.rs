@@ -425,7 +425,7 @@ fn buffer(values: &mut Values, key: &'static str) -> Option<usize> {
         -1 => None,
         size @ 1.. => usize::try_from(size).ok(),
         other => {
-            let advice = "Correct it, or remove it to use the default, 102400.";
+            let advice = "Correct it, or remove it to use the default, -1.";
             values.refuse(key, other.to_string(), "1 or more, or -1 for the system default", advice);
             None
         }

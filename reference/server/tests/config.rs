@@ -299,7 +299,7 @@ fn mistakes_are_reported_with_line_key_value_and_cure() {
         ),
         (
             "socket.send.buffer.bytes=0",
-            "s.properties:6: socket.send.buffer.bytes: found 0, expected 1 or more, or -1 for the system default. Correct it, or remove it to use the default, 102400.",
+            "s.properties:6: socket.send.buffer.bytes: found 0, expected 1 or more, or -1 for the system default. Correct it, or remove it to use the default, -1.",
         ),
         (
             "remote.log.storage.system.enable=true",

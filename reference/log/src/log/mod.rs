@@ -14,7 +14,7 @@ mod unsynced;
 
 use std::sync::Arc;
 
-use highwater_core::batch::{BatchHeader, Codec, RecordBatch, batches};
+use highwater_core::batch::{BatchError, BatchHeader, Codec, HEADER_SIZE, RecordBatch, batches};
 use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
 pub use compact::CompactionStep;
@@ -31,6 +31,7 @@ use crate::disk::{Disk, File, Order, parent};
 use crate::files::epochs;
 use crate::files::offsets::{self, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::files::{partition_metadata, restart};
+use crate::index::{Entry, TimeEntry};
 use crate::scan::Scan;
 use crate::segment::{LOG, OFFSET_INDEX, SCAN_CHUNK, Segment, SegmentFile, TIME_INDEX, file_path};
 use crate::shared::{LogReader, Shared};
@@ -173,14 +174,40 @@ impl<D: Disk> Log<D> {
     /// are flushed regardless of [`FlushPolicy`](crate::FlushPolicy).
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.sound()?;
+        verify(bytes)?;
+        self.append_verified(bytes)
+    }
+
+    /// Like [`Log::append`], for batches whose checksums the caller has verified.
+    #[doc(hidden)]
+    pub fn append_verified(&mut self, bytes: &[u8]) -> Result<(), LogError> {
+        self.sound()?;
         self.check(bytes, self.view.end(), false)?;
         self.append_checked(bytes)
+    }
+
+    /// Whether a batch is sure to go into the active segment, after `pending` bytes that do.
+    #[doc(hidden)]
+    pub fn has_room_for(&self, batch: &BatchHeader, pending: usize) -> bool {
+        let (active, config) = (self.active(), &self.config);
+        let entries = active.offsets.count().max(active.times.count()) + pending / HEADER_SIZE;
+        (pending == 0 || active.notes.first_timestamp.is_some())
+            && !active.is_full_for(batch, pending as u64, config.segment_bytes, config.segment_ms)
+            && (entries + 2) * TimeEntry::SIZE <= config.index_bytes_max as usize
     }
 
     /// Like [`Log::append`], for a follower that copies its leader's log. That log may have gaps and may
     /// start inside a batch. An empty log accepts the whole batch that contains its start offset, and keeps
     /// that start offset.
     pub fn append_replicated(&mut self, bytes: &[u8]) -> Result<(), LogError> {
+        self.sound()?;
+        verify(bytes)?;
+        self.append_replicated_verified(bytes)
+    }
+
+    /// Like [`Log::append_replicated`], for batches whose checksums the caller has verified.
+    #[doc(hidden)]
+    pub fn append_replicated_verified(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.sound()?;
         let (start, end) = (self.view.start(), self.view.end());
         match BatchHeader::parse(bytes) {
@@ -212,11 +239,14 @@ impl<D: Disk> Log<D> {
     }
 
     /// Checks that all these batches may be appended at `end`.
-    fn check(&self, bytes: &[u8], mut end: Offset, allow_gaps: bool) -> Result<(), LogError> {
+    fn check(&self, mut bytes: &[u8], mut end: Offset, allow_gaps: bool) -> Result<(), LogError> {
         let mut last_epoch = self.view.last_epoch().max(0);
-        for batch in batches(bytes) {
-            let batch = batch?;
-            let extent = extent(batch.header());
+        while !bytes.is_empty() {
+            let header = BatchHeader::parse(bytes)?;
+            bytes = bytes
+                .get(header.size..)
+                .ok_or(BatchError::Truncated { needed: header.size, found: bytes.len() })?;
+            let extent = extent(&header);
             if extent.base < end || extent.base > end && !allow_gaps || extent.epoch < last_epoch {
                 return Err(OutOfOrder { extent, end, last_epoch }.into());
             }
@@ -495,8 +525,7 @@ impl<D: Disk> Log<D> {
             return Ok((known >= timestamp).then_some(TimestampOffset { timestamp: known, offset, epoch }));
         }
         for (index, record) in (0..).zip(batch.records()?) {
-            let record =
-                record.map_err(|error| highwater_core::batch::BatchError::Record { index, error })?;
+            let record = record.map_err(|error| BatchError::Record { index, error })?;
             if record.timestamp >= timestamp && record.offset >= start {
                 let (timestamp, offset) = (record.timestamp, record.offset);
                 return Ok(Some(TimestampOffset { timestamp, offset, epoch }));
@@ -622,6 +651,11 @@ fn sync_existence<D: Disk>(
 ) -> Result<(), LogError> {
     partition_metadata::sync_soon(disk, directory)?;
     directories.iter().try_for_each(|path| sync(disk, path).map_err(LogError::io(path, "sync the directory")))
+}
+
+/// Verifies the checksums of batches.
+fn verify(bytes: &[u8]) -> Result<(), BatchError> {
+    batches(bytes).try_for_each(|batch| batch.map(drop))
 }
 
 /// The epoch and offset range of a batch.

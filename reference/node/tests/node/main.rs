@@ -1,6 +1,7 @@
 //! Tests of nodes working together, on simulated disks and a network that drops nothing unless a test asks it
 //! to.
 
+mod batched_writes;
 mod beside_kafka;
 mod cluster;
 mod cold_reads;

@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, batch_request, orders, produced};
 const SOON: Duration = Duration::from_secs(30);
 
 /// A single-record batch as sent by producer 7.
-fn sent(epoch: i16, sequence: i32, value: &str) -> Bytes {
+pub(crate) fn sent(epoch: i16, sequence: i32, value: &str) -> Bytes {
     let mut batch = BatchBuilder::new(0, NO_EPOCH).producer(7, epoch, sequence);
     batch.record(0, None, Some(value.as_bytes()));
     batch.build().into()

@@ -22,7 +22,7 @@ const TOKENS: &str = "delegation tokens are not supported";
 const METADATA_LOG: &str = "snapshots are triggered by size only, and each one trims the metadata log";
 const AT_ONCE: &str = "this happens immediately";
 const CHECKPOINTS: &str = "offsets are checkpointed when needed";
-const FETCHER: &str = "connections to other brokers use socket.receive.buffer.bytes";
+const FETCHER: &str = "connections to other brokers use the system's buffer sizes";
 const WITH_RETENTION: &str =
     "producers are checked along with retention, every log.retention.check.interval.ms";
 const NO_JITTER: &str = "segments roll without jitter";
@@ -376,9 +376,9 @@ pub(super) const KEYS: &[Key] = &[
     long("socket.connection.setup.timeout.max.ms").or("30000").ignored(CONNECTS_ONCE),
     long("socket.connection.setup.timeout.ms").or("10000"),
     int("socket.listen.backlog.size").or("50").from(1),
-    int("socket.receive.buffer.bytes").or("102400"),
+    int("socket.receive.buffer.bytes").or("-1"),
     int("socket.request.max.bytes").or("104857600").from(1),
-    int("socket.send.buffer.bytes").or("102400"),
+    int("socket.send.buffer.bytes").or("-1"),
     boolean("ssl.allow.dn.changes").or("false").ignored(RELOADED),
     boolean("ssl.allow.san.changes").or("false").ignored(RELOADED),
     list("ssl.cipher.suites").or(EMPTY).dynamic_per_broker(),

@@ -144,7 +144,7 @@ impl<P: Peers> Driver<P> {
     }
 
     async fn serve(&mut self, jobs: &mut mpsc::Receiver<Job>) -> Result<(), String> {
-        let mut batch = Vec::with_capacity(BATCH_MAX);
+        let (mut batch, mut produces) = (Vec::with_capacity(BATCH_MAX), Vec::new());
         // Only reset when the deadline changes, which most steps do not do.
         let mut alarm = pin!(tokio::time::sleep_until(self.origin.into()));
         loop {
@@ -177,8 +177,20 @@ impl<P: Peers> Driver<P> {
             if received == 0 {
                 return Err("all handles to the node were dropped".to_owned());
             }
-            for job in batch.drain(..) {
+            let mut jobs = batch.drain(..).peekable();
+            while let Some(job) = jobs.next() {
                 match job {
+                    Job::Client { token, request: ClientRequest::Produce(produce), options, reply } => {
+                        self.waiting.clients.insert(token, reply);
+                        produces.push((token, produce, options.origin));
+                        if !matches!(
+                            jobs.peek(),
+                            Some(Job::Client { request: ClientRequest::Produce(_), .. })
+                        ) {
+                            let now = self.read_clocks();
+                            self.node.handle_produces(now, produces.drain(..));
+                        }
+                    }
                     Job::Abandon => return Ok(()),
                     Job::Fail(why) => return Err(why),
                     job => self.take(job),
