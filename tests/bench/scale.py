@@ -63,12 +63,15 @@ def partitions(run: Run) -> None:
             fail("not every partition takes a record")
 
     with run.cluster() as cluster:
-        with run.timed("create", cluster):
+        # A replica is in sync before its files exist. Only a record waits for them.
+        with run.timed("create, and a first record to each", cluster):
             for topic, count in topics.items():
                 cluster.create(topic, count)
             cluster.wait_in_sync(topics)
-        with run.timed("a record to each", cluster):
             produce()
+        with run.timed("three more records to each", cluster):
+            for _ in range(3):
+                produce()
         run.note("memory of a node, MB", cluster.memory_mb())
         cluster.wait_in_sync(topics)
         began = time.monotonic()
@@ -180,11 +183,15 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--load", help="the example `load` of highwater-coordination, which znodes needs")
     parser.add_argument("--work", type=Path, default=Path("target/bench"), help="where the servers keep their data (default: target/bench)")
     parser.add_argument("--quick", action="store_true", help="a tenth of each size")
+    parser.add_argument("--size", type=int, help="the larger size, instead of each part's own; for partitions a multiple of 10,000")
     arguments = parser.parse_args()
     arguments.parts = arguments.parts or list(PARTS)
     for part in arguments.parts:
         if part not in PARTS:
             parser.error(f"there is no part {part}; expected any of {', '.join(PARTS)}")
+    step = 10 * TOPIC_PARTITIONS if "partitions" in arguments.parts else 10
+    if arguments.size is not None and (arguments.size < step or arguments.size % step):
+        parser.error(f"--size: found {arguments.size}, expected a positive multiple of {step}")
     if "znodes" in arguments.parts and not arguments.load:
         parser.error("znodes needs --load; build it with `cargo build --profile fast -p highwater-coordination --example load`")
     return arguments
@@ -201,7 +208,7 @@ def main() -> None:
     try:
         for part in arguments.parts:
             measure, size = PARTS[part]
-            size //= 10 if arguments.quick else 1
+            size = arguments.size or (size // 10 if arguments.quick else size)
             small, large = (Run(arguments, work / f"{part}-{each}", each) for each in (size // 10, size))
             for run in small, large:
                 note(f"-- {run.size:,} {part}")

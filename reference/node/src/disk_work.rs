@@ -61,6 +61,17 @@ struct DeferredProduce {
     origin: AppendOrigin,
     /// The epoch in which this broker led each of its partitions when it arrived.
     epochs: Vec<Option<Epoch>>,
+    /// Those whose logs took no records. It is empty if the request waits only for an earlier one.
+    held: Vec<TopicPartition>,
+}
+
+impl DeferredProduce {
+    /// Whether the last of its logs has begun to take records. Looking at all of them whenever one does would take quadratic time.
+    fn is_released<D: Disk>(&mut self, broker: &Broker<D>) -> bool {
+        let was_held = !self.held.is_empty();
+        while self.held.pop_if(|id| !is_held(broker, id)).is_some() {}
+        was_held && self.held.is_empty()
+    }
 }
 
 impl Awaiting {
@@ -143,7 +154,9 @@ impl<D: Disk> Node<D> {
         }
         if let Some(id) = ports.awaiting.replicas.remove(directory) {
             broker.drain(ports, id, &Bytes::new())?;
-            self.resume_produces()?;
+            if ports.awaiting.produces.iter_mut().any(|produce| produce.is_released(broker)) {
+                self.resume_produces()?;
+            }
         }
         Ok(())
     }
@@ -158,13 +171,7 @@ impl<D: Disk> Node<D> {
     ) -> Result<(), Fatal> {
         let Some(broker) = &mut self.broker else { return Ok(()) };
         let awaiting = &mut self.ports.awaiting;
-        let waits = |id: &TopicPartition| {
-            awaiting.postponed.contains(id)
-                || broker
-                    .replicas
-                    .get(id)
-                    .is_some_and(|it| it.waits_for_disk && it.core.role() == Role::Leader)
-        };
+        let waits = |id: &TopicPartition| awaiting.postponed.contains(id) || is_held(broker, id);
         if !produce.partitions.iter().any(|(id, _)| waits(id)) {
             return broker.produce(
                 &mut self.ports,
@@ -181,13 +188,14 @@ impl<D: Disk> Node<D> {
         }
         awaiting.postponed.extend(produce.partitions.iter().map(|(id, _)| *id));
         let epochs = led_epochs(broker, &produce);
-        awaiting.produces.push_back(DeferredProduce { token, produce, origin, epochs });
+        let held = produce.partitions.iter().map(|(id, _)| *id).filter(|id| is_held(broker, id)).collect();
+        awaiting.produces.push_back(DeferredProduce { token, produce, origin, epochs, held });
         Ok(())
     }
 
     fn resume_produces(&mut self) -> Result<(), Fatal> {
         self.ports.awaiting.postponed.clear();
-        for DeferredProduce { token, produce, origin, epochs } in
+        for DeferredProduce { token, produce, origin, epochs, .. } in
             std::mem::take(&mut self.ports.awaiting.produces)
         {
             // The group coordinator relies on its records being appended in the epoch that it sent them in.
@@ -243,6 +251,10 @@ impl<D: Disk> Node<D> {
             self.ports.release(message);
         }
     }
+}
+
+fn is_held<D: Disk>(broker: &Broker<D>, id: &TopicPartition) -> bool {
+    broker.replicas.get(id).is_some_and(|it| it.waits_for_disk && it.core.role() == Role::Leader)
 }
 
 fn led_epochs<D: Disk>(broker: &Broker<D>, produce: &Produce) -> Vec<Option<Epoch>> {
