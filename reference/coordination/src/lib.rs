@@ -18,10 +18,11 @@ mod disk;
 mod outbox;
 mod peer;
 mod runtime;
+mod security;
 mod server;
 mod words;
 
 pub use clock::java_date;
-pub use config::{ConfigError, Fault, LOOPBACK, Member, Place, ServiceConfig, Warning};
+pub use config::{ConfigError, Fault, LOOPBACK, Member, Place, SecurityConfig, ServiceConfig, Warning};
 pub use highwater_ensemble::Mode;
 pub use server::{Server, StartError};

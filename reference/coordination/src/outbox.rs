@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use highwater_net::WriteHalf;
+use highwater_security::{Stream, WriteHalf};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -168,6 +168,12 @@ impl Outbox {
     }
 }
 
+/// Writes to a connection that has no outbox. TLS would keep the end in its buffer without the flush.
+pub(crate) async fn send(stream: &mut Stream, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
+}
+
 async fn write_some(writer: &mut WriteHalf<'_>, pieces: &VecDeque<Bytes>) -> Result<usize, WriteEnd> {
     let mut slices = [IoSlice::new(&[]); SLICES_MAX];
     let count = pieces.len().min(SLICES_MAX);
@@ -175,12 +181,16 @@ async fn write_some(writer: &mut WriteHalf<'_>, pieces: &VecDeque<Bytes>) -> Res
         *slice = IoSlice::new(piece);
     }
     // The socket usually has room, so no timer is needed.
-    let written = match writer.try_write_vectored(&slices[..count]) {
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            let written = timeout(WRITE_TIMEOUT, writer.write_vectored(&slices[..count])).await;
-            written.map_err(|_| WriteEnd::Stalled)?
+    let written = match writer.as_plain().map(|socket| socket.try_write_vectored(&slices[..count])) {
+        Some(Ok(written)) => Ok(written),
+        Some(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+        _ => {
+            let writing = async {
+                let written = writer.write_vectored(&slices[..count]).await?;
+                writer.flush().await.map(|()| written)
+            };
+            timeout(WRITE_TIMEOUT, writing).await.map_err(|_| WriteEnd::Stalled)?
         }
-        written => written,
     };
     match written {
         Ok(0) => Err(WriteEnd::Broken(io::ErrorKind::WriteZero.into())),
@@ -206,10 +216,10 @@ mod tests {
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 
-    async fn pair() -> (highwater_net::TcpStream, TcpStream) {
+    async fn pair() -> (Stream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
-        (near.unwrap().into(), far.unwrap().0)
+        (highwater_net::TcpStream::from(near.unwrap()).into(), far.unwrap().0)
     }
 
     #[tokio::test]

@@ -4,19 +4,21 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::{Duration, Instant};
 
 use highwater_ensemble::{Mode, Replica};
 use highwater_log::disk::SimulatedDisk;
 use highwater_net::{TcpListener, seed, wall_ms};
+use highwater_security::zookeeper::JaasFile;
 use tokio::time::timeout;
 
-use crate::config::{ServiceConfig, bracketed};
-use crate::connection::{Gate, Traffic, listen};
+use crate::config::{SecurityConfig, ServiceConfig, bracketed};
+use crate::connection::{ClientPort, Gate, Traffic, listen};
 use crate::disk::Disks;
 use crate::peer::{Peers, Ports};
 use crate::runtime::{Ended, Handle, Job, spawn};
+use crate::security::{ClientSecurity, QuorumSecurity, Transport};
 use crate::words::{TRACE_MASK, Word};
 
 /// How long requests in flight get to complete when the server stops.
@@ -48,6 +50,11 @@ pub(crate) struct Context {
     pub(crate) traffic: Arc<Traffic>,
     /// The client address. The port is never 0.
     pub(crate) address: SocketAddr,
+    /// The address of `secureClientPort`. Without `clientPort`, it is `address` too.
+    pub(crate) secure_address: Option<SocketAddr>,
+    pub(crate) security: ClientSecurity,
+    /// How many TLS handshakes with clients either side has refused.
+    pub(crate) failed_handshakes: AtomicU64,
     /// When startup began.
     pub(crate) began: Instant,
     /// The value of the words `gtmk` and `stmk`.
@@ -72,9 +79,20 @@ impl Server {
     /// # Errors
     /// If an address cannot be bound, or the directory is damaged or belongs to another server.
     pub fn start(config: ServiceConfig) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
+        Self::start_secured(config, SecurityConfig::default())
+    }
+
+    /// Starts a server with the TLS and SASL from [`ServiceConfig::load_secured`].
+    ///
+    /// # Errors
+    /// As [`Server::start`], or if a store or the JAAS file cannot be used.
+    pub fn start_secured(
+        config: ServiceConfig,
+        security: SecurityConfig,
+    ) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
         // Boxed so that the server is compiled once here, not again in every program and test that starts
         // one.
-        Box::pin(Self::open(config, None))
+        Box::pin(Self::open(config, security, None))
     }
 
     /// Starts a server in a [simulated process](highwater_net::simulation::Process), with `disk` as its directory.
@@ -85,28 +103,49 @@ impl Server {
         config: ServiceConfig,
         disk: SimulatedDisk,
     ) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
-        Box::pin(Self::open(config, Some(disk)))
+        Box::pin(Self::open(config, SecurityConfig::default(), Some(disk)))
     }
 
-    async fn open(config: ServiceConfig, simulated: Option<SimulatedDisk>) -> Result<Self, StartError> {
+    async fn open(
+        config: ServiceConfig,
+        security: SecurityConfig,
+        simulated: Option<SimulatedDisk>,
+    ) -> Result<Self, StartError> {
         let began = Instant::now();
         let config = Arc::new(config);
+        let jaas = JaasFile::read(&security.settings()).map_err(StartError)?;
+        let clients = ClientSecurity::load(&security, &jaas).map_err(StartError)?;
+        let quorum = QuorumSecurity::load(&config, &security, &jaas).map_err(StartError)?;
         let disks = match simulated {
             Some(disk) => Disks::simulated(&config.data_directory, disk),
             None => Disks::open(&config.data_directory, &config.log_directory),
         };
         let disks = disks.map_err(StartError)?;
-        let listener =
-            open_port(&config.client_host, config.client_port, config.client_backlog, "clientPort")?;
-        let address = listener.local_addr().map_err(|error| StartError(error.to_string()))?;
+        let open_for_clients = |key, host: &str, port, transport: &Transport| {
+            let listener =
+                open_port(host, port, config.client_backlog, key, clients.authenticates(transport))?;
+            let address = listener.local_addr().map_err(|error| StartError(error.to_string()))?;
+            Ok::<_, StartError>(ClientPort { key, listener, address, transport: transport.clone() })
+        };
+        let plain = (!security.is_secure_only)
+            .then(|| open_for_clients("clientPort", &config.client_host, config.client_port, &clients.plain))
+            .transpose()?;
+        let secure = security
+            .secure_address
+            .as_ref()
+            .map(|(host, port)| open_for_clients("secureClientPort", host, *port, &clients.secure))
+            .transpose()?;
+        let [address, secure_address] = [&plain, &secure].map(|port| port.as_ref().map(|port| port.address));
+        let address =
+            address.or(secure_address).ok_or_else(|| StartError("clientPort is not set".to_owned()))?;
         let ports = match config.own() {
             None => None,
             Some(own) => {
                 let everywhere = if own.host.contains(':') { "::" } else { "0.0.0.0" };
                 let host = if config.listens_everywhere { everywhere } else { &own.host };
                 let key = format!("server.{}", own.id.0);
-                let learners = open_port(host, own.port, PEER_BACKLOG, &key)?;
-                Some(Ports { learners, elections: open_port(host, own.election_port, PEER_BACKLOG, &key)? })
+                let open = |port| open_port(host, port, PEER_BACKLOG, &key, quorum.authenticates());
+                Some(Ports { learners: open(own.port)?, elections: open(own.election_port)? })
             }
         };
         let mut replica = config.replica.clone();
@@ -117,12 +156,13 @@ impl Server {
             |now| {
                 let mut replica = Replica::open(replica, disks, seed(), now)?;
                 replica.flush_in_background();
+                replica.set_authentication(clients.authentication.clone());
                 if config.words.contains(Word::Hash.name()) {
                     replica.keep_digests();
                 }
                 Ok(replica)
             },
-            |handle| Peers::new(&config, handle, ports),
+            |handle| Peers::new(&config, quorum, handle, ports),
         );
         let task = task.map_err(|error| StartError(format!("in {place}: {error}")))?;
         let gate = Gate::new(config.connections_max, config.connections_per_ip_max);
@@ -133,10 +173,15 @@ impl Server {
             gate,
             traffic,
             address,
+            secure_address,
+            security: clients,
+            failed_handshakes: AtomicU64::new(0),
             began,
             trace_mask: TRACE_MASK.into(),
         });
-        highwater_net::spawn(listen(listener, context.clone()));
+        for port in plain.into_iter().chain(secure) {
+            highwater_net::spawn(listen(port, context.clone()));
+        }
         Ok(Self { context, ended: task.ended })
     }
 
@@ -148,6 +193,11 @@ impl Server {
     /// The client address. The port is never 0.
     pub fn address(&self) -> SocketAddr {
         self.context.address
+    }
+
+    /// The address of `secureClientPort`. Without `clientPort`, it is [`Server::address`] too.
+    pub fn secure_address(&self) -> Option<SocketAddr> {
+        self.context.secure_address
     }
 
     /// When startup began.
@@ -220,9 +270,16 @@ impl Server {
 }
 
 /// Binds a port. An error names the setting `key`.
-fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListener, StartError> {
+fn open_port(
+    host: &str,
+    port: u16,
+    backlog: u32,
+    key: &str,
+    authenticates: bool,
+) -> Result<TcpListener, StartError> {
     let warn_if_open = |listener: &TcpListener| {
         if let Ok(address) = listener.local_addr()
+            && !authenticates
             && !address.ip().to_canonical().is_loopback()
         {
             tracing::warn!(%address, "{key} is open to the network without authentication");

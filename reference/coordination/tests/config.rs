@@ -151,13 +151,13 @@ fn members_may_be_in_a_dynamic_file() {
 }
 
 #[test]
-fn tls_and_sasl_are_refused_even_behind_a_byte_order_mark() {
+fn tls_and_sasl_are_never_dropped_even_behind_a_byte_order_mark() {
     for (line, reason) in [
-        ("secureClientPort=2281", "TLS is not supported"),
+        ("secureClientPort=2281", "load_secured"),
         ("sslquorum=true", "Did you mean sslQuorum"),
-        ("sslQuorum=True", "TLS is not supported"),
-        ("requireClientAuthScheme=sasl", "SASL is not supported"),
-        ("zookeeper.sessionRequireClientSASLAuth=true", "SASL is not supported"),
+        ("sslQuorum=True", "load_secured"),
+        ("java.security.auth.login.config=/x", "load_secured"),
+        ("zookeeper.sessionRequireClientSASLAuth=true", "load_secured"),
     ] {
         let error = read(&format!("\u{feff}{line}\ndataDir=/x\nclientPort=1\n")).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");

@@ -43,7 +43,7 @@
 //! - Log corruption is an error. ZooKeeper treats it as the end of the log.
 //!
 //! # Not implemented
-//! Dynamic reconfiguration, local sessions, read-only mode, SASL, TLS, quotas and compressed snapshots. Tree
+//! Dynamic reconfiguration, local sessions, read-only mode, quotas and compressed snapshots. Tree
 //! digests in logs and snapshots are neither written nor checked.
 
 use std::collections::VecDeque;
@@ -57,7 +57,7 @@ mod wire;
 pub use config::{Config, OpenError};
 pub use highwater_core::{Instant, ServerId, Zxid};
 pub use message::{ClientId, Input, LinkId, Mode, Output, Status};
-pub use replica::{BufferStats, Flushed, Flusher, Metrics, Replica};
+pub use replica::{Authentication, BufferStats, Flushed, Flusher, Metrics, Replica, SaslServer};
 
 /// Pops the front element if it matches. `VecDeque::pop_front_if` is too new to use.
 pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {

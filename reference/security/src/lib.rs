@@ -1,6 +1,7 @@
 //! TLS and SASL under Kafka's settings, for both ends of a connection.
 //!
 //! A listener has an [`Acceptor`], and a client a [`Connector`]. Both turn a socket into a [`Stream`].
+//! [`zookeeper`] has their counterparts under ZooKeeper's settings.
 //!
 //! # Invariants
 //! - A setting that asks for something that is not implemented is an error.
@@ -9,7 +10,7 @@
 //! - A PLAINTEXT connection reads no clock and draws no random number, so it can be simulated.
 //!
 //! # Not implemented
-//! Kerberos, delegation tokens, unsigned OAuth tokens, JAAS files, and anything that needs a Java class.
+//! Kerberos, delegation tokens, unsigned OAuth tokens, JAAS files for Kafka's listeners, and anything that needs a Java class.
 
 mod der;
 mod ends;
@@ -20,6 +21,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod tls;
+pub mod zookeeper;
 
 pub use ends::{Acceptor, Connector};
 pub use settings::Settings;

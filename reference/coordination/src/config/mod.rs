@@ -23,11 +23,12 @@
 //! - `dynamicConfigFile` is read once, at startup.
 //!
 //! # Not implemented
-//! - TLS, SASL, dynamic configuration (reconfig), groups and weights, multiple addresses per server, the HTTP
+//! - Kerberos, dynamic configuration (reconfig), groups and weights, multiple addresses per server, the HTTP
 //!   admin server.
 
 mod member;
 mod read;
+mod security;
 mod table;
 
 use std::collections::BTreeSet;
@@ -37,6 +38,8 @@ use highwater_core::ServerId;
 pub use highwater_settings::{ConfigError, Fault, Place, Warning};
 pub use member::Member;
 pub(crate) use member::bracketed;
+use read::Reader;
+pub use security::SecurityConfig;
 
 /// The default address for client connections.
 pub const LOOPBACK: &str = "127.0.0.1";
@@ -52,7 +55,7 @@ pub struct ServiceConfig {
     pub log_directory: PathBuf,
     /// The host name or address from `clientPortAddress`, or from this server's own line.
     pub client_host: String,
-    /// `clientPort`. 0 picks a free port.
+    /// `clientPort`. 0 picks a free port. If there is only `secureClientPort`, this and the host are those of that port.
     pub client_port: u16,
     /// `clientPortListenBacklog`.
     pub client_backlog: u32,
@@ -76,10 +79,23 @@ impl ServiceConfig {
     /// Loads a file, applies the `--override` pairs, and reads the `myid` that it points to.
     ///
     /// # Errors
-    /// Every problem found in the configuration.
+    /// Every problem found in the configuration. TLS and SASL are among them: they need [`ServiceConfig::load_secured`].
     pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let (file, bytes) = highwater_settings::load(path)?;
         Self::read(&file, &bytes, overrides)
+    }
+
+    /// Like [`ServiceConfig::load`], with TLS and SASL, for [`Server::start_secured`](crate::Server::start_secured). It also
+    /// reads the system properties in `JVMFLAGS`, `SERVER_JVMFLAGS`, `KAFKA_OPTS` and `JAVA_TOOL_OPTIONS`.
+    ///
+    /// # Errors
+    /// Every problem found in the configuration.
+    pub fn load_secured(
+        path: &Path,
+        overrides: &[(String, String)],
+    ) -> Result<(Self, SecurityConfig), ConfigError> {
+        let (file, bytes) = highwater_settings::load(path)?;
+        Reader::of_file(&file, &bytes, overrides, None).with_environment(path).end()
     }
 
     /// Parses a file's contents. `file` is its name in messages.
@@ -87,7 +103,7 @@ impl ServiceConfig {
     /// # Errors
     /// As for [`ServiceConfig::load`].
     pub fn read(file: &str, bytes: &[u8], overrides: &[(String, String)]) -> Result<Self, ConfigError> {
-        read::read(file, bytes, overrides, None)
+        Reader::of_file(file, bytes, overrides, None).end_without_security()
     }
 
     /// Like [`ServiceConfig::read`], with this id in place of the file `myid`.
@@ -95,7 +111,7 @@ impl ServiceConfig {
     /// # Errors
     /// As for [`ServiceConfig::load`].
     pub fn read_with_id(file: &str, bytes: &[u8], id: u8) -> Result<Self, ConfigError> {
-        read::read(file, bytes, &[], Some(ServerId(id)))
+        Reader::of_file(file, bytes, &[], Some(ServerId(id))).end_without_security()
     }
 
     /// Builds a configuration from keys embedded in another file, each with its location. This is for a
@@ -104,7 +120,18 @@ impl ServiceConfig {
     /// # Errors
     /// As for [`ServiceConfig::load`].
     pub fn of_keys(file: &str, keys: Vec<(Place, String, String)>) -> Result<Self, ConfigError> {
-        read::read_keys(file, keys)
+        Reader::of_keys(file, keys).end_without_security()
+    }
+
+    /// Like [`ServiceConfig::of_keys`], with TLS and SASL.
+    ///
+    /// # Errors
+    /// As for [`ServiceConfig::load_secured`].
+    pub fn of_keys_secured(
+        file: &str,
+        keys: Vec<(Place, String, String)>,
+    ) -> Result<(Self, SecurityConfig), ConfigError> {
+        Reader::of_keys(file, keys).end()
     }
 
     /// This server's member entry, if there is an ensemble.

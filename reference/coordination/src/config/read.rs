@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_core::ServerId;
+use highwater_security::zookeeper::system_properties;
 use highwater_settings::{Findings, shown};
 
 use super::member::FORM;
 use super::table::{self, Kind, Support};
-use super::{ConfigError, LOOPBACK, Member, Place, ServiceConfig};
+use super::{ConfigError, LOOPBACK, Member, Place, SecurityConfig, ServiceConfig, security};
 use crate::words::Word;
 
 /// The default listen backlog. Java uses 50, and drops connections if a thousand arrive at once.
@@ -28,48 +29,79 @@ const MYID_BYTES_MAX: u64 = 4 << 10;
 const SNAPSHOTS_MIN: i64 = 3;
 
 /// The settings read so far, each valid for its key's kind, and the problems found.
-struct Reader {
+pub(super) struct Reader {
     findings: Findings,
-    set: BTreeMap<String, (String, Place)>,
+    pub(super) set: BTreeMap<String, (String, Place)>,
+    /// The environment variable of each key that came from one.
+    variables: BTreeMap<String, &'static str>,
     /// Keys that were set to an unusable value.
     invalid_keys: Vec<String>,
     /// Takes the place of `myid`.
     id: Option<ServerId>,
 }
 
-pub(super) fn read(
-    file: &str,
-    bytes: &[u8],
-    overrides: &[(String, String)],
-    id: Option<ServerId>,
-) -> Result<ServiceConfig, ConfigError> {
-    let mut reader = Reader { id, ..Reader::new(file) };
-    for (key, (place, value)) in reader.findings.last_values(bytes, overrides, name) {
-        let meant = || table::nearest(&key).and_then(table::find);
-        // A misspelt TLS or SASL key is rejected like the correctly spelt one.
-        if table::find(&key).is_some()
-            || meant().is_some_and(|meant| matches!(meant.support, Support::Only(..)))
-        {
-            reader.take(place, key, value);
-        } else {
-            // ZooKeeper accepts any key, so real files contain stray and misspelt ones.
-            let hint = table::nearest(&key).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-            reader.findings.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
+/// The environment variables in which the scripts of ZooKeeper and Kafka take system properties. Later ones take precedence.
+const VARIABLES: [&str; 4] = ["JAVA_TOOL_OPTIONS", "KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
+
+impl Reader {
+    /// Reads a file and its overrides.
+    pub(super) fn of_file(
+        file: &str,
+        bytes: &[u8],
+        overrides: &[(String, String)],
+        id: Option<ServerId>,
+    ) -> Self {
+        let mut reader = Self { id, ..Self::new(file) };
+        for (key, (place, value)) in reader.findings.last_values(bytes, overrides, name) {
+            if is_checked(&key) {
+                reader.take(place, key, value);
+            } else {
+                // ZooKeeper accepts any key, so real files contain stray and misspelt ones.
+                let hint =
+                    table::nearest(&key).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+                reader.findings.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
+            }
         }
+        reader
     }
-    reader.end()
+
+    /// Reads keys embedded in another file. Each key appears once.
+    pub(super) fn of_keys(file: &str, keys: Vec<(Place, String, String)>) -> Self {
+        let mut reader = Self::new(file);
+        for (place, key, value) in keys {
+            reader.take(place, key, value);
+        }
+        reader
+    }
+
+    /// Adds the system properties in the environment. As in ZooKeeper, the file at `path` takes precedence.
+    pub(super) fn with_environment(mut self, path: &Path) -> Self {
+        for variable in VARIABLES.into_iter().rev() {
+            for (property, value) in system_properties(variable).into_iter().rev() {
+                let key = name(&property);
+                let is_security = table::find(key).is_some_and(|key| key.support == Support::Security);
+                let is_meant = key != property || is_security || key == "jute.maxbuffer";
+                // `zookeeper.server.principal` is a setting of clients, not a member.
+                if is_meant && !key.starts_with("server.") && is_checked(key) && self.is_missing(key) {
+                    self.variables.insert(key.to_owned(), variable);
+                    self.take(Place::Unset, key.to_owned(), value);
+                }
+            }
+        }
+        for script in ["java.env", "zookeeper-env.sh"] {
+            if self.variables.is_empty() && path.with_file_name(script).exists() {
+                self.warn(script, "is beside this file, but is not run: export the JVM flags that it sets");
+            }
+        }
+        self
+    }
 }
 
-/// Reads keys embedded in another file. Each key appears once.
-pub(super) fn read_keys(
-    file: &str,
-    keys: Vec<(Place, String, String)>,
-) -> Result<ServiceConfig, ConfigError> {
-    let mut reader = Reader::new(file);
-    for (place, key, value) in keys {
-        reader.take(place, key, value);
-    }
-    reader.end()
+/// Whether a key is known, or is a misspelling that must be rejected, such as that of a TLS or SASL key.
+fn is_checked(key: &str) -> bool {
+    let meant = || table::nearest(key).and_then(table::find);
+    table::find(key).is_some()
+        || meant().is_some_and(|meant| matches!(meant.support, Support::Only(..) | Support::Security))
 }
 
 /// Strips the `zookeeper.` prefix, which some users carry over from the Java command line.
@@ -79,13 +111,35 @@ fn name(key: &str) -> &str {
 
 impl Reader {
     fn new(file: &str) -> Self {
-        Self { findings: Findings::of(file), set: BTreeMap::new(), invalid_keys: Vec::new(), id: None }
+        Self {
+            findings: Findings::of(file),
+            set: BTreeMap::new(),
+            variables: BTreeMap::new(),
+            invalid_keys: Vec::new(),
+            id: None,
+        }
     }
 
     /// Returns the configuration, or all its errors.
-    fn end(mut self) -> Result<ServiceConfig, ConfigError> {
-        let config = self.build();
-        Ok(ServiceConfig { warnings: self.findings.finish()?, ..config })
+    pub(super) fn end(mut self) -> Result<(ServiceConfig, SecurityConfig), ConfigError> {
+        let (config, security) = self.build();
+        let locate = |key: &mut String| {
+            if let Some(variable) = self.variables.get(key) {
+                *key = format!("{key} in {variable}");
+            }
+        };
+        let mut warnings = self.findings.finish().map_err(|mut error| {
+            error.faults.iter_mut().for_each(|fault| locate(&mut fault.key));
+            error
+        })?;
+        warnings.iter_mut().for_each(|warning| locate(&mut warning.key));
+        Ok((ServiceConfig { warnings, ..config }, security))
+    }
+
+    /// Likewise, for a caller that would drop the security settings.
+    pub(super) fn end_without_security(mut self) -> Result<ServiceConfig, ConfigError> {
+        security::refuse(&mut self);
+        self.end().map(|(config, _)| config)
     }
 
     fn take(&mut self, place: Place, name: String, mut value: String) {
@@ -96,6 +150,9 @@ impl Reader {
             };
             return self.findings.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", advice);
         };
+        if key.support == Support::Security && value.is_empty() && key.kind != Kind::Flag {
+            return;
+        }
         if let Err(expected) = key.kind.check(&value) {
             self.findings.fault(place, &name, shown(&value), expected, "Correct it.");
             return self.invalid_keys.push(name);
@@ -107,7 +164,7 @@ impl Reader {
             self.findings.warn(place, &name, format!("{number} is out of range; using {value}"));
         }
         match key.support {
-            Support::Full => {}
+            Support::Full | Support::Security => {}
             Support::NoEffect(why) => self.findings.warn(place, &name, format!("has no effect: {why}")),
             Support::Only(only, advice) if !value.eq_ignore_ascii_case(only) => {
                 let expected = if only.is_empty() { "no value" } else { only };
@@ -119,12 +176,12 @@ impl Reader {
     }
 
     /// Records an error about a key, at the place where it is set.
-    fn fault(&mut self, key: &str, found: &str, expected: &str, advice: &str) {
+    pub(super) fn fault(&mut self, key: &str, found: &str, expected: &str, advice: &str) {
         self.findings.fault(self.place(key), key, found, expected, advice);
     }
 
     /// Records a warning about a key, at the place where it is set.
-    fn warn(&mut self, key: &str, message: impl Into<String>) {
+    pub(super) fn warn(&mut self, key: &str, message: impl Into<String>) {
         self.findings.warn(self.place(key), key, message);
     }
 
@@ -132,11 +189,11 @@ impl Reader {
         self.set.get(key).map_or(Place::Unset, |(_, place)| *place)
     }
 
-    fn text(&self, key: &str) -> Option<&str> {
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
         self.set.get(key).map(|(value, _)| value.as_str()).filter(|value| !value.is_empty())
     }
 
-    fn number(&self, key: &str) -> Option<i64> {
+    pub(super) fn number(&self, key: &str) -> Option<i64> {
         table::integer(self.text(key)?)
     }
 
@@ -144,7 +201,7 @@ impl Reader {
         usize::try_from(self.number(key)?.max(0)).ok()
     }
 
-    fn is_on(&self, key: &str, default: bool) -> bool {
+    pub(super) fn is_on(&self, key: &str, default: bool) -> bool {
         self.text(key).map_or(default, |value| value.eq_ignore_ascii_case("true"))
     }
 
@@ -154,7 +211,7 @@ impl Reader {
     }
 
     /// Builds the configuration. The result is meaningful only if no errors were found.
-    fn build(&mut self) -> ServiceConfig {
+    fn build(&mut self) -> (ServiceConfig, SecurityConfig) {
         let data_directory = PathBuf::from(self.text("dataDir").unwrap_or_default());
         if self.is_missing("dataDir") {
             self.fault("dataDir", "nothing", "a directory", "Set it to the data directory.");
@@ -184,15 +241,17 @@ impl Reader {
         };
         let own = members.iter().find(|member| member.id == id);
         // For a standalone server `clientPort` overrides its line.
+        let plain = self.client(own.or(lone.as_ref().filter(|_| self.is_missing("clientPort"))));
+        let security = security::read(self, plain.is_some(), own);
         let (client_host, client_port) =
-            self.client(own.or(lone.as_ref().filter(|_| self.is_missing("clientPort"))));
+            plain.or_else(|| security.secure_address.clone()).unwrap_or_default();
         let limit = |count: Option<usize>, default| match count {
             None => default,
             Some(0) => usize::MAX,
             Some(count) => count,
         };
         let backlog = self.number("clientPortListenBacklog").and_then(|backlog| u32::try_from(backlog).ok());
-        ServiceConfig {
+        let config = ServiceConfig {
             id,
             client_host,
             client_port,
@@ -206,7 +265,8 @@ impl Reader {
             data_directory,
             log_directory,
             members,
-        }
+        };
+        (config, security)
     }
 
     /// Adds the members listed in `dynamicConfigFile`. Their errors are reported at the line that names the
@@ -317,8 +377,8 @@ impl Reader {
         ServerId(0)
     }
 
-    /// The address on which to serve clients.
-    fn client(&mut self, own: Option<&Member>) -> (String, u16) {
+    /// The address on which to serve clients without TLS.
+    fn client(&mut self, own: Option<&Member>) -> Option<(String, u16)> {
         let port = self.number("clientPort").and_then(|port| u16::try_from(port).ok());
         let address = self.text("clientPortAddress").map(str::to_owned);
         let in_line = own.and_then(|own| own.client.clone());
@@ -329,18 +389,28 @@ impl Reader {
             self.fault("clientPort", &port.to_string(), &expected, "Remove one of them.");
         }
         let Some(port) = port.or(in_line.as_ref().map(|(_, port)| *port)) else {
-            if self.is_missing("clientPort") {
+            if self.is_missing("clientPort") && self.is_missing("secureClientPort") {
                 let advice = "A typical value is clientPort=2181.";
                 self.fault("clientPort", "nothing", "the client port", advice);
             }
-            return (LOOPBACK.to_owned(), 0);
+            return None;
         };
         let host = address.or(in_line.map(|(host, _)| host).filter(|host| !host.is_empty()));
+        Some((self.host_or_loopback("clientPort", host, own), port))
+    }
+
+    /// The host that the port `key` is bound to.
+    pub(super) fn host_or_loopback(
+        &mut self,
+        key: &str,
+        host: Option<String>,
+        own: Option<&Member>,
+    ) -> String {
         if host.is_none() && own.is_some_and(|own| !is_loopback(&own.host)) {
-            let message = "serving clients on 127.0.0.1 only; to accept others, set clientPortAddress (0.0.0.0 for all addresses)";
-            self.warn("clientPort", message);
+            let advice = format!("to accept others, set {key}Address (0.0.0.0 for all addresses)");
+            self.warn(key, format!("serving clients on 127.0.0.1 only; {advice}"));
         }
-        (host.unwrap_or_else(|| LOOPBACK.to_owned()), port)
+        host.unwrap_or_else(|| LOOPBACK.to_owned())
     }
 
     fn words(&mut self) -> BTreeSet<String> {

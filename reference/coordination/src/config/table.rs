@@ -4,6 +4,8 @@
 //! `zookeeper.KEY`, which any class may read, so no key is ever unknown to it. Here a key is honoured,
 //! ignored with a warning, or rejected. Sources: `QuorumPeerConfig` and the 3.9.5 administrator's guide.
 
+use highwater_security::zookeeper::JAAS_FILE;
+
 /// The values that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -26,6 +28,8 @@ pub(super) enum Kind {
 pub(super) enum Support {
     /// It has the same meaning as in ZooKeeper.
     Full,
+    /// Likewise, and it keeps someone out, so a misspelling of it is an error.
+    Security,
     /// It has no effect, and triggers a warning with this reason.
     NoEffect(&'static str),
     /// Only this value is accepted, since any other needs an unsupported feature. The second field is the
@@ -46,6 +50,10 @@ const fn full(name: &'static str, kind: Kind) -> Key {
     Key { name, kind, support: Support::Full }
 }
 
+const fn secure(name: &'static str, kind: Kind) -> Key {
+    Key { name, kind, support: Support::Security }
+}
+
 const fn idle(name: &'static str, why: &'static str) -> Key {
     Key { name, kind: Kind::Any, support: Support::NoEffect(why) }
 }
@@ -61,8 +69,6 @@ const PORT: Kind = Kind::Number(0, 65_535);
 /// A time in milliseconds, where -1 means the default.
 const TIMEOUT: Kind = Kind::Number(-1, i32::MAX as i64);
 
-const NO_TLS: &str = "TLS is not supported: remove it, and keep the ports on a trusted network.";
-const NO_SASL: &str = "SASL is not supported: remove it, and keep the ports on a trusted network.";
 const NO_GROUPS: &str =
     "Only majority quorums with one vote per server are supported: remove groups and weights.";
 
@@ -71,8 +77,7 @@ const NO_WATCH_MANAGER: &str = "there is only one watch manager";
 const NO_THROTTLE: &str = "connections are limited by maxCnxns and maxClientCnxns";
 const NO_REQUEST_THROTTLE: &str = "the server stops reading from a client that has 1,000 requests in flight";
 const NO_ADMIN: &str = "there is no HTTP admin server; use the four-letter words";
-const NO_TLS_TO_TUNE: &str = "TLS is not supported";
-const NO_SASL_TO_TUNE: &str = "SASL is not supported";
+const NO_KERBEROS: &str = "Kerberos is not supported";
 
 /// All known keys.
 pub(super) const KEYS: &[Key] = &[
@@ -196,37 +201,45 @@ pub(super) const KEYS: &[Key] = &[
     idle("clientTcpKeepAlive", "TCP keepalive is always on"),
     idle("jute.maxbuffer.extrasize", OF_JAVA),
     // Authentication.
-    only("sslQuorum", "false", NO_TLS),
-    only("secureClientPort", "", NO_TLS),
-    only("secureClientPortAddress", "", NO_TLS),
-    only("portUnification", "false", NO_TLS),
-    only("client.portUnification", "false", NO_TLS),
-    idle("sslQuorumReloadCertFiles", NO_TLS_TO_TUNE),
-    idle("client.certReload", NO_TLS_TO_TUNE),
-    idle("fips-mode", NO_TLS_TO_TUNE),
-    idle("ssl.", NO_TLS_TO_TUNE),
-    only("quorum.auth.enableSasl", "false", NO_SASL),
-    only("quorum.auth.learnerRequireSasl", "false", NO_SASL),
-    only("quorum.auth.serverRequireSasl", "false", NO_SASL),
-    idle("quorum.auth.", NO_SASL_TO_TUNE),
-    only("requireClientAuthScheme", "", NO_SASL),
-    idle("jaasLoginRenew", NO_SASL_TO_TUNE),
-    only("sessionRequireClientSASLAuth", "false", NO_SASL),
-    only("enforce.auth.enabled", "false", "Authentication cannot be enforced: remove it, and set ACLs."),
-    idle("enforce.auth.schemes", "authentication cannot be enforced"),
-    idle("allowSaslFailedClients", NO_SASL_TO_TUNE),
-    idle("SASLAuthenticationProvider.superPassword", NO_SASL_TO_TUNE),
-    idle("letAnySaslUserDoX", NO_SASL_TO_TUNE),
-    idle("requireKerberosConfig", NO_SASL_TO_TUNE),
-    idle("sasl.", NO_SASL_TO_TUNE),
-    idle("security.auth_to_local", NO_SASL_TO_TUNE),
-    idle("kerberos.", NO_SASL_TO_TUNE),
-    only("authProvider.", "", "Only the world, ip and digest schemes are supported: remove it."),
+    secure("sslQuorum", Kind::Flag),
+    secure("secureClientPort", PORT),
+    secure("secureClientPortAddress", Kind::Any),
+    secure("portUnification", Kind::Flag),
+    secure("client.portUnification", Kind::Flag),
+    full("sslQuorumReloadCertFiles", Kind::Any),
+    full("client.certReload", Kind::Any),
+    full("fips-mode", Kind::Any),
+    full("ssl.", Kind::Any),
+    secure(JAAS_FILE, Kind::Any),
+    secure("quorum.auth.enableSasl", Kind::Flag),
+    secure("quorum.auth.learnerRequireSasl", Kind::Flag),
+    secure("quorum.auth.serverRequireSasl", Kind::Flag),
+    full("quorum.auth.learner.saslLoginContext", Kind::Any),
+    full("quorum.auth.server.saslLoginContext", Kind::Any),
+    idle("quorum.auth.kerberos.", NO_KERBEROS),
+    idle(
+        "requireClientAuthScheme",
+        "ZooKeeper ignores it too; to keep clients without SASL out, set sessionRequireClientSASLAuth=true",
+    ),
+    idle("jaasLoginRenew", NO_KERBEROS),
+    secure("sessionRequireClientSASLAuth", Kind::Flag),
+    secure("enforce.auth.enabled", Kind::Flag),
+    secure("enforce.auth.schemes", Kind::Any),
+    secure("allowSaslFailedClients", Kind::Flag),
+    full("SASLAuthenticationProvider.superPassword", Kind::Any),
+    idle("letAnySaslUserDoX", "an ACL entry of the scheme sasl stands for one user"),
+    idle("requireKerberosConfig", NO_KERBEROS),
+    full("sasl.serverconfig", Kind::Any),
+    idle("sasl.", "it is a setting of clients"),
+    idle("security.auth_to_local", NO_KERBEROS),
+    idle("kerberos.", NO_KERBEROS),
+    secure("authProvider.", Kind::Any),
     full("DigestAuthenticationProvider.superDigest", Kind::Text),
     idle("DigestAuthenticationProvider.", "the digest scheme is always on and uses SHA-1"),
     idle("IPAuthenticationProvider.usexforwardedfor", "a client's address is always that of its connection"),
-    idle("X509AuthenticationProvider.superUser", "only the digest scheme has a superuser"),
-    idle("superUser", "only the digest scheme has a superuser"),
+    full("X509AuthenticationProvider.superUser", Kind::Any),
+    full("superUser", Kind::Any),
+    full("superUser.", Kind::Any),
     idle("ensembleAuthName", "ensemble names are not supported"),
     // Internals of the Java server.
     idle("serverCnxnFactory", OF_JAVA),

@@ -1,6 +1,6 @@
 //! Handles one client connection from start to finish.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -9,15 +9,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use highwater_ensemble::{ClientId, Input};
-use highwater_net::{Incoming, ReadHalf, TcpStream};
+use highwater_net::{Incoming, TcpStream};
+use highwater_security::{ReadHalf, Stream, looks_like_tls};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::client::{Client, SESSIONLESS_TIMEOUT};
 use super::listener::{Presence, Stage};
-use crate::outbox::WriteEnd;
+use crate::outbox::{WriteEnd, send};
 use crate::runtime::Job;
+use crate::security::Transport;
 use crate::server::Context;
 use crate::words::{self, Word};
 
@@ -48,10 +50,20 @@ impl End {
 /// Serves a connection until it ends.
 pub(super) async fn run(
     context: &Arc<Context>,
-    mut stream: TcpStream,
+    socket: TcpStream,
     address: SocketAddr,
+    transport: &Transport,
     stage: watch::Receiver<Stage>,
 ) -> End {
+    let (mut stream, subject) = match timeout(SESSIONLESS_TIMEOUT, transport.accept(socket)).await {
+        Ok(Ok(accepted)) => accepted,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => {
+            context.failed_handshakes.fetch_add(1, Relaxed);
+            return End::Because(error.to_string());
+        }
+        Ok(Err(error)) => return End::broken("the TLS handshake", &error),
+        Err(_) => return End::Because(format!("it completed no TLS handshake in {SESSIONLESS_TIMEOUT:?}")),
+    };
     let client = Arc::new(Client::new(ClientId(context.replica.number()), address, context.traffic.clone()));
     client.touch();
     let entry = context.gate.know(client.clone());
@@ -75,14 +87,17 @@ pub(super) async fn run(
             client.ask_word();
             tell(context, stream, word, incoming, entry).await
         }
-        None => serve(context, stream, client, entry, incoming, stage).await,
+        None if looks_like_tls(prefix) => {
+            End::Because("it sent TLS to a plaintext port: TLS needs secureClientPort".to_owned())
+        }
+        None => serve(context, stream, subject, client, entry, incoming, stage).await,
     }
 }
 
 /// Answers a four-letter word.
 async fn tell(
     context: &Arc<Context>,
-    mut stream: TcpStream,
+    mut stream: Stream,
     word: Word,
     mut incoming: Incoming,
     entry: Presence,
@@ -104,7 +119,7 @@ async fn tell(
     drop(entry);
     // A long response gets as long as it takes, while the peer reads.
     for piece in answer.as_bytes().chunks(64 << 10) {
-        match timeout(SESSIONLESS_TIMEOUT, stream.write_all(piece)).await {
+        match timeout(SESSIONLESS_TIMEOUT, send(&mut stream, piece)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return End::broken("writing", &error),
             Err(_) => return End::Because("it is not reading the response".to_owned()),
@@ -124,14 +139,15 @@ async fn tell(
 /// Serves a client.
 async fn serve(
     context: &Arc<Context>,
-    mut stream: TcpStream,
+    mut stream: Stream,
+    subject: Option<String>,
     client: Arc<Client>,
     entry: Presence,
     incoming: Incoming,
     stage: watch::Receiver<Stage>,
 ) -> End {
     let id = client.id;
-    if context.replica.tell(Job::Client(client.clone(), client.address.ip())).await.is_err() {
+    if context.replica.tell(Job::Client(client.clone(), subject, context.security.sasl())).await.is_err() {
         return End::Closed;
     }
     let (reader, mut writer) = stream.split();
@@ -154,6 +170,7 @@ async fn serve(
             WriteEnd::Stalled => End::Because("it is not reading its responses".to_owned()),
             WriteEnd::Broken(error) => End::broken("writing", &error),
         },
+        end = unauthenticated(context, id) => end,
     };
     // If the server cut the connection, that is the reason, whichever half noticed first.
     let end = client.cut_for().map_or(end, |reason| End::Because(reason.to_owned()));
@@ -162,9 +179,23 @@ async fn serve(
     let _ = context.replica.tell(Job::Input(Input::ClientClosed { client: id })).await;
     if end == End::Closed {
         // Shut down cleanly so that the last response arrives. A reset would overtake it.
-        let _ = stream.shutdown().await;
+        let _ = timeout(GOODBYE, stream.shutdown()).await;
     }
     end
+}
+
+/// Completes if authentication is enforced and the client takes too long over it, whatever it sends meanwhile.
+async fn unauthenticated(context: &Context, client: ClientId) -> End {
+    if !context.security.authentication.enforced.is_empty() {
+        let check = Box::pin(async {
+            tokio::time::sleep(SESSIONLESS_TIMEOUT).await;
+            context.replica.look(move |replica| replica.is_authenticated(client)).await
+        });
+        if check.await == Ok(false) {
+            return End::Because(format!("it did not authenticate within {SESSIONLESS_TIMEOUT:?}"));
+        }
+    }
+    pending().await
 }
 
 /// Reads frames until the connection has to end.
@@ -215,15 +246,13 @@ async fn read(
 
 /// Reads the available data. Buffer space is allocated only once there is some.
 async fn fill(reader: &mut ReadHalf<'_>, incoming: &mut Incoming) -> io::Result<usize> {
-    loop {
-        reader.readable().await?;
-        let filled = reader.try_read_buf(incoming.room());
+    poll_fn(|context| {
+        std::task::ready!(reader.poll_read_ready(context))?;
+        let filled = pin!(reader.read_buf(incoming.room())).poll(context);
         incoming.let_go();
-        match filled {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            filled => return filled,
-        }
-    }
+        filled
+    })
+    .await
 }
 
 /// Uses ZooKeeper's wording, which people search for.

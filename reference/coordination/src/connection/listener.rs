@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use super::client::Client;
 use super::exchange::{self, End};
+use crate::security::Transport;
 use crate::server::Context;
 
 /// A server's shutdown stage.
@@ -101,19 +102,28 @@ impl Drop for Presence {
     }
 }
 
+/// A port for clients.
+pub(crate) struct ClientPort {
+    /// Its setting.
+    pub(crate) key: &'static str,
+    pub(crate) listener: TcpListener,
+    pub(crate) address: SocketAddr,
+    pub(crate) transport: Transport,
+}
+
 /// Accepts connections until the gate is closed.
-pub(crate) async fn listen(mut listener: TcpListener, context: Arc<Context>) {
+pub(crate) async fn listen(mut port: ClientPort, context: Arc<Context>) {
     let mut stage = context.gate.stage.subscribe();
     loop {
         tokio::select! {
             biased;
             _ = stage.wait_for(|stage| *stage != Stage::Serving) => return,
-            (stream, address) = listener.accept("clientPort") => admit(stream, address, &context),
+            (stream, address) = port.listener.accept(port.key) => admit(stream, address, port.transport.clone(), &context),
         }
     }
 }
 
-fn admit(stream: TcpStream, address: SocketAddr, context: &Arc<Context>) {
+fn admit(stream: TcpStream, address: SocketAddr, transport: Transport, context: &Arc<Context>) {
     // On a dual-stack socket an IPv4 client has the address `::ffff:a.b.c.d`.
     let address = SocketAddr::new(address.ip().to_canonical(), address.port());
     let gate = &context.gate;
@@ -126,7 +136,7 @@ fn admit(stream: TcpStream, address: SocketAddr, context: &Arc<Context>) {
     }
     let (context, stage) = (context.clone(), gate.stage.subscribe());
     highwater_net::spawn(async move {
-        match exchange::run(&context, stream, address, stage).await {
+        match exchange::run(&context, stream, address, &transport, stage).await {
             End::Closed => tracing::debug!(%address, "a connection ended"),
             End::Because(reason) => context.gate.closed(address, &reason),
         }

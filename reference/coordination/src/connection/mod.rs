@@ -12,6 +12,7 @@
 //!   watch events are queued for it, or if it reads nothing for 30 s.
 //! - An idle connection holds no buffers. One that is silent for longer than its session's timeout is closed,
 //!   even if the session lives on at another server.
+//! - A TLS handshake gets 10 s, and so does authentication where it is enforced.
 //! - An error on a connection closes only that connection. The reason is logged, at most 30 times a minute.
 //!
 //! # Differences from ZooKeeper
@@ -25,5 +26,5 @@ mod listener;
 mod stats;
 
 pub(crate) use client::{Client, Known, LastResponse};
-pub(crate) use listener::{Gate, listen};
+pub(crate) use listener::{ClientPort, Gate, listen};
 pub(crate) use stats::Traffic;

@@ -20,13 +20,16 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use highwater_core::ServerId;
 use highwater_ensemble::{Input, Mode};
-use highwater_net::{Incoming, LogLimit, TcpListener, TcpStream};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use highwater_net::{Incoming, TcpListener};
+use highwater_security::{Stream, looks_like_tls};
+use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use super::{CONNECT_TIMEOUT, connect};
+use super::handshake::{Connection, Handshakes};
+use super::sasl;
 use crate::config::{Member, ServiceConfig, bracketed};
+use crate::outbox::send;
 use crate::runtime::{Handle, Job};
 
 /// The maximum size of a notification.
@@ -51,7 +54,7 @@ pub(super) enum Event {
     /// There is a notification for the peer.
     Say(Bytes),
     /// The peer has the higher id, and has connected.
-    Called(TcpStream),
+    Called(Connection),
     /// The peer has the lower id, and wants a connection back.
     CallBack,
 }
@@ -61,6 +64,7 @@ struct Lane {
     own: Member,
     peer: Member,
     replica: Handle,
+    handshakes: Arc<Handshakes>,
     events: mpsc::UnboundedReceiver<Event>,
     /// The latest notification, and when it was queued.
     latest: Option<(Bytes, Instant)>,
@@ -75,7 +79,7 @@ enum Next {
     /// Connect.
     Dial,
     /// Exchange notifications on this connection.
-    Talk(TcpStream),
+    Talk(Connection),
     /// The replica has stopped.
     End,
 }
@@ -85,34 +89,46 @@ pub(super) fn start(
     config: &Arc<ServiceConfig>,
     own: &Member,
     listener: TcpListener,
+    handshakes: &Arc<Handshakes>,
     replica: &Handle,
 ) -> HashMap<ServerId, mpsc::UnboundedSender<Event>> {
     let mut lanes = HashMap::new();
     for peer in config.members.iter().filter(|peer| peer.id != own.id) {
         let (sender, events) = mpsc::unbounded_channel();
         let (own, replica) = (own.clone(), replica.clone());
-        let lane = Lane { own, peer: peer.clone(), replica, events, latest: None, is_unsaid: false };
+        let lane = Lane {
+            own,
+            peer: peer.clone(),
+            replica,
+            handshakes: handshakes.clone(),
+            events,
+            latest: None,
+            is_unsaid: false,
+        };
         highwater_net::spawn(lane.run());
         lanes.insert(peer.id, sender);
     }
-    highwater_net::spawn(accept(listener, own.id, lanes.clone()));
+    highwater_net::spawn(accept(listener, handshakes.clone(), own.id, lanes.clone()));
     lanes
 }
 
 async fn accept(
     mut listener: TcpListener,
+    handshakes: Arc<Handshakes>,
     own: ServerId,
     lanes: HashMap<ServerId, mpsc::UnboundedSender<Event>>,
 ) {
     let lanes = Arc::new(lanes);
-    let log = Arc::new(LogLimit::default());
     loop {
         let (stream, address) = listener.accept("election").await;
-        let (lanes, log) = (lanes.clone(), log.clone());
+        let (lanes, handshakes) = (lanes.clone(), handshakes.clone());
         highwater_net::spawn(async move {
-            let greeted = timeout(CONNECT_TIMEOUT, greeted(stream, own, &lanes)).await;
-            if let Err(error) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-                && log.allows()
+            let greeting =
+                |mut stream| async move { read_greeting(&mut stream).await.map(|number| (stream, number)) };
+            let accepted = handshakes.accept(stream, address, greeting).await;
+            if let Err(error) =
+                accepted.and_then(|(connection, number)| greeted(connection, number, own, &lanes))
+                && handshakes.log.allows()
             {
                 tracing::warn!("closed an election connection from {address}: {error}");
             }
@@ -120,14 +136,13 @@ async fn accept(
     }
 }
 
-/// Reads the handshake and notifies the peer's lane.
-async fn greeted(
-    mut stream: TcpStream,
+/// Notifies the lane of the peer that has greeted with this number.
+fn greeted(
+    connection: Connection,
+    number: i64,
     own: ServerId,
     lanes: &HashMap<ServerId, mpsc::UnboundedSender<Event>>,
 ) -> io::Result<()> {
-    stream.prepare()?;
-    let number = read_greeting(&mut stream).await?;
     let lane = u8::try_from(number).ok().and_then(|id| Some((id, lanes.get(&ServerId(id))?)));
     let Some((id, lane)) = lane else {
         let found = format!(
@@ -136,13 +151,16 @@ async fn greeted(
         return Err(io::Error::new(io::ErrorKind::InvalidData, found));
     };
     // Lanes stop only when the replica does.
-    let _ = lane.send(if id > own.0 { Event::Called(stream) } else { Event::CallBack });
+    let _ = lane.send(if id > own.0 { Event::Called(connection) } else { Event::CallBack });
     Ok(())
 }
 
-async fn read_greeting(stream: &mut TcpStream) -> io::Result<i64> {
+async fn read_greeting(stream: &mut Stream) -> io::Result<i64> {
     let invalid = |found: String| Err(io::Error::new(io::ErrorKind::InvalidData, found));
     match stream.read_i64().await? {
+        start if looks_like_tls(((start >> 32) as i32).to_be_bytes()) => {
+            invalid("it sent TLS to a plaintext port: sslQuorum differs between the servers".to_owned())
+        }
         number @ 0.. => Ok(number),
         VERSION_1 | VERSION_2 => {
             let number = stream.read_i64().await?;
@@ -189,8 +207,8 @@ impl Lane {
     }
 
     async fn dial(&mut self) -> Next {
-        let (own, peer) = (self.own.clone(), self.peer.clone());
-        let mut greeting = std::pin::pin!(greet(&own, &peer));
+        let (own, peer, handshakes) = (self.own.clone(), self.peer.clone(), self.handshakes.clone());
+        let mut greeting = std::pin::pin!(greet(&handshakes, &own, &peer));
         loop {
             tokio::select! {
                 biased;
@@ -218,10 +236,11 @@ impl Lane {
     }
 
     /// Exchanges notifications until the connection closes or must be replaced.
-    async fn talk(&mut self, mut stream: TcpStream) -> Next {
+    async fn talk(&mut self, Connection { mut stream, first }: Connection) -> Next {
         let is_looking = *self.replica.mode().borrow() == Mode::Looking;
         self.is_unsaid = self.latest.as_ref().is_some_and(|(_, since)| is_looking || since.elapsed() < YOUNG);
         let mut incoming = Incoming::new(FRAME_MAX);
+        incoming.room().extend(first);
         loop {
             if std::mem::take(&mut self.is_unsaid)
                 && let Some((frame, _)) = &self.latest
@@ -245,6 +264,11 @@ impl Lane {
                     match self.hear(&mut incoming).await {
                         Ok(true) => {}
                         Ok(false) => return Next::End,
+                        Err(length) if sasl::MAGIC.starts_with(&length.to_be_bytes()) => {
+                            let id = self.peer.id.0;
+                            tracing::warn!("server {id} began SASL unexpectedly: closed; check quorum.auth.enableSasl here");
+                            return Next::Wait;
+                        }
                         Err(length) => {
                             let id = self.peer.id.0;
                             tracing::warn!("server {id} sent {length} bytes, expected at most {FRAME_MAX}: closed");
@@ -269,21 +293,19 @@ impl Lane {
 }
 
 /// Connects and sends the handshake.
-async fn greet(own: &Member, peer: &Member) -> io::Result<TcpStream> {
-    let mut stream = connect(peer, peer.election_port).await?;
+async fn greet(handshakes: &Handshakes, own: &Member, peer: &Member) -> io::Result<Connection> {
     let address = format!("{}:{}", bracketed(&own.host), own.election_port);
     let mut greeting = BytesMut::new();
     greeting.extend_from_slice(&VERSION_1.to_be_bytes());
     greeting.extend_from_slice(&i64::from(own.id.0).to_be_bytes());
     greeting.extend_from_slice(&u32::try_from(address.len()).unwrap_or_default().to_be_bytes());
     greeting.extend_from_slice(address.as_bytes());
-    stream.write_all(&greeting).await?;
-    Ok(stream)
+    handshakes.connect(peer, peer.election_port, &greeting).await
 }
 
-async fn write(stream: &mut TcpStream, frame: &Bytes) -> io::Result<()> {
+async fn write(stream: &mut Stream, frame: &Bytes) -> io::Result<()> {
     let mut bytes = BytesMut::with_capacity(4 + frame.len());
     bytes.extend_from_slice(&u32::try_from(frame.len()).unwrap_or_default().to_be_bytes());
     bytes.extend_from_slice(frame);
-    timeout(WRITE_TIMEOUT, stream.write_all(&bytes)).await.map_err(|_| io::ErrorKind::TimedOut)?
+    timeout(WRITE_TIMEOUT, send(stream, &bytes)).await.map_err(|_| io::ErrorKind::TimedOut)?
 }

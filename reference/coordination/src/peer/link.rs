@@ -1,6 +1,7 @@
 //! Connections between a learner and its leader. The port is always open, whichever server leads, so an early
 //! learner waits in the replica instead of retrying.
 
+use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +9,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use highwater_core::ServerId;
 use highwater_ensemble::{Input, LinkId};
-use highwater_net::{ReadHalf, TcpListener, TcpStream};
+use highwater_net::TcpListener;
+use highwater_security::ReadHalf;
+use tokio::io::AsyncReadExt;
 
-use super::connect;
+use super::handshake::{Connection, Handshakes};
 use crate::config::ServiceConfig;
 use crate::outbox::{Outbox, WriteEnd};
 use crate::runtime::{Handle, Job, Stopped};
@@ -24,25 +27,33 @@ const TRIES: u32 = 50;
 const RETRY: Duration = Duration::from_millis(20);
 
 /// Accepts followers and observers.
-pub(super) async fn accept(mut listener: TcpListener, replica: Handle) {
+pub(super) async fn accept(mut listener: TcpListener, handshakes: Arc<Handshakes>, replica: Handle) {
     loop {
         let (stream, address) = listener.accept("quorum").await;
-        let replica = replica.clone();
+        let (handshakes, replica) = (handshakes.clone(), replica.clone());
         highwater_net::spawn(async move {
-            if let Err(error) = stream.prepare() {
-                return tracing::warn!(%address, "closed a learner's connection: {error}");
+            match handshakes.accept(stream, address, |stream| std::future::ready(Ok((stream, ())))).await {
+                Ok((connection, ())) => run(connection, None, &replica).await,
+                Err(error) if handshakes.log.allows() => {
+                    tracing::warn!(%address, "closed a learner's connection: {error}")
+                }
+                Err(_) => {}
             }
-            run(stream, None, &replica).await;
         });
     }
 }
 
 /// Connects to a leader, and reports the result to the replica.
-pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Handle) {
+pub(super) async fn dial(
+    config: Arc<ServiceConfig>,
+    handshakes: Arc<Handshakes>,
+    to: ServerId,
+    replica: Handle,
+) {
     let Some(member) = config.member(to) else { return };
     let mut tries = 1;
     let connected = loop {
-        match connect(member, member.port).await {
+        match handshakes.connect(member, member.port, &[]).await {
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && tries < TRIES => {
                 tries += 1;
                 tokio::time::sleep(RETRY).await;
@@ -51,7 +62,7 @@ pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Hand
         }
     };
     match connected {
-        Ok(stream) => run(stream, Some(to), &replica).await,
+        Ok(connection) => run(connection, Some(to), &replica).await,
         Err(error) => {
             tracing::info!("cannot follow server {} at {}:{}: {error}", to.0, member.host, member.port);
             // If the replica has stopped, it does not need to know.
@@ -60,7 +71,7 @@ pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Hand
     }
 }
 
-async fn run(mut stream: TcpStream, dialled: Option<ServerId>, replica: &Handle) {
+async fn run(Connection { mut stream, first }: Connection, dialled: Option<ServerId>, replica: &Handle) {
     let link = LinkId(replica.number());
     let outbox = Arc::new(Outbox::default());
     if replica.tell(Job::Link(link, outbox.clone(), dialled)).await.is_err() {
@@ -79,7 +90,7 @@ async fn run(mut stream: TcpStream, dialled: Option<ServerId>, replica: &Handle)
     };
     tokio::select! {
         biased;
-        end = read(&mut reader, link, replica) => match end {
+        end = read(&mut reader, first, link, replica) => match end {
             Ok(Ok(()) | Err(Stopped)) => {}
             Err(error) => tracing::info!("a connection between servers broke: {error}"),
         },
@@ -92,16 +103,18 @@ async fn run(mut stream: TcpStream, dialled: Option<ServerId>, replica: &Handle)
     let _ = replica.tell(Job::Input(Input::LinkClosed { link })).await;
 }
 
-async fn read(reader: &mut ReadHalf<'_>, link: LinkId, replica: &Handle) -> io::Result<Result<(), Stopped>> {
-    let mut buffer = BytesMut::new();
+async fn read(
+    reader: &mut ReadHalf<'_>,
+    first: Option<u8>,
+    link: LinkId,
+    replica: &Handle,
+) -> io::Result<Result<(), Stopped>> {
+    let mut buffer = BytesMut::from(first.as_slice());
     loop {
-        reader.readable().await?;
+        poll_fn(|context| reader.poll_read_ready(context)).await?;
         buffer.reserve(READ);
-        match reader.try_read_buf(&mut buffer) {
-            Ok(0) => return Ok(Ok(())),
-            Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-            Err(error) => return Err(error),
+        if reader.read_buf(&mut buffer).await? == 0 {
+            return Ok(Ok(()));
         }
         let bytes = buffer.split().freeze();
         if replica.tell(Job::Input(Input::LinkBytes { link, bytes })).await.is_err() {

@@ -2,29 +2,28 @@
 //!
 //! - [`election`]: one connection per pair of servers, over which they exchange votes.
 //! - [`link`]: a connection from each learner to its leader, for all Zab and client traffic.
+//! - [`handshake`] and [`sasl`]: how both kinds begin.
 //!
 //! The replica produces and interprets the messages. This module only frames streams and maintains
 //! connections. The wire format is ZooKeeper's, so the ensemble may include ZooKeeper servers.
 
 mod election;
+mod handshake;
 mod link;
+mod sasl;
 
 use std::collections::HashMap;
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::ServerId;
-use highwater_net::{TcpListener, TcpStream};
+use highwater_net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
-use crate::config::{Member, ServiceConfig};
+use self::handshake::Handshakes;
+use crate::config::ServiceConfig;
 use crate::runtime::Handle;
-
-/// The timeout for connecting to another server.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::security::QuorumSecurity;
 
 /// The listeners of a server in an ensemble.
 pub(crate) struct Ports {
@@ -38,20 +37,27 @@ pub(crate) struct Ports {
 pub(crate) struct Peers {
     config: Arc<ServiceConfig>,
     replica: Handle,
+    handshakes: Arc<Handshakes>,
     lanes: HashMap<ServerId, mpsc::UnboundedSender<election::Event>>,
 }
 
 impl Peers {
     /// Sets up this server's peer connections. `ports` is `None` for a standalone server.
-    pub(crate) fn new(config: &Arc<ServiceConfig>, replica: Handle, ports: Option<Ports>) -> Self {
+    pub(crate) fn new(
+        config: &Arc<ServiceConfig>,
+        security: QuorumSecurity,
+        replica: Handle,
+        ports: Option<Ports>,
+    ) -> Self {
+        let handshakes = Arc::new(Handshakes::new(security));
         let lanes = match (config.own(), ports) {
             (Some(own), Some(ports)) => {
-                highwater_net::spawn(link::accept(ports.learners, replica.clone()));
-                election::start(config, own, ports.elections, &replica)
+                highwater_net::spawn(link::accept(ports.learners, handshakes.clone(), replica.clone()));
+                election::start(config, own, ports.elections, &handshakes, &replica)
             }
             _ => HashMap::new(),
         };
-        Self { config: config.clone(), replica, lanes }
+        Self { config: config.clone(), replica, handshakes, lanes }
     }
 
     /// Sends a notification.
@@ -64,14 +70,11 @@ impl Peers {
 
     /// Connects to a server's learner port.
     pub(crate) fn dial(&self, to: ServerId) {
-        highwater_net::spawn(link::dial(self.config.clone(), to, self.replica.clone()));
+        highwater_net::spawn(link::dial(
+            self.config.clone(),
+            self.handshakes.clone(),
+            to,
+            self.replica.clone(),
+        ));
     }
-}
-
-/// Connects to a port of another server.
-async fn connect(member: &Member, port: u16) -> io::Result<TcpStream> {
-    let connecting = TcpStream::connect((member.host.as_str(), port));
-    let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| io::ErrorKind::TimedOut)??;
-    stream.prepare()?;
-    Ok(stream)
 }

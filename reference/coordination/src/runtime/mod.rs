@@ -14,13 +14,12 @@
 mod flush;
 mod task;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use highwater_core::ServerId;
-use highwater_ensemble::{ClientId, Flushed, Input, LinkId, Mode, Replica};
+use highwater_ensemble::{ClientId, Flushed, Input, LinkId, Mode, Replica, SaslServer};
 use highwater_log::disk::Disk;
 pub(crate) use task::{Ended, spawn};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -37,8 +36,8 @@ type Inspection<D> = Box<dyn FnOnce(&mut Replica<D>) + Send>;
 
 /// A job for the replica's task.
 pub(crate) enum Job<D: Disk> {
-    /// Register a client.
-    Client(Arc<Client>, IpAddr),
+    /// Register a client, with the subject of its certificate and its SASL exchange.
+    Client(Arc<Client>, Option<String>, Option<Box<dyn SaslServer>>),
     /// Handle a frame from a client.
     Frame(ClientId, Bytes),
     /// A throttled client has read its responses, so its held frames can proceed.

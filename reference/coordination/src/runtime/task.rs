@@ -142,10 +142,11 @@ impl Driver {
     fn take(&mut self, job: Job<Disks>) -> bool {
         let now = now(self.origin);
         match job {
-            Job::Client(client, address) => {
-                let id = client.id;
+            Job::Client(client, subject, sasl) => {
+                let (id, address) = (client.id, client.address.ip());
                 self.clients.insert(id, client);
                 self.replica.handle(now, Input::ClientOpened { client: id, address });
+                self.replica.secure_client(id, subject, sasl);
             }
             Job::Frame(client, frame) => {
                 // The connection may have been closed in the meantime.

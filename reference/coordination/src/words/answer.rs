@@ -105,8 +105,10 @@ async fn configuration(text: &mut String, context: &Context) -> fmt::Result {
     };
     let (data_size, log_size) = sizes(context).await;
     let limit = |limit: usize| if limit == usize::MAX { 0 } else { limit };
-    writeln!(text, "clientPort={}", context.address.port())?;
-    writeln!(text, "secureClientPort=-1")?;
+    let plain = Some(context.address).filter(|address| Some(*address) != context.secure_address);
+    for (key, address) in [("clientPort", plain), ("secureClientPort", context.secure_address)] {
+        writeln!(text, "{key}={}", address.map_or(-1, |address| i32::from(address.port())))?;
+    }
     writeln!(text, "dataDir={}", directory(&config.data_directory))?;
     writeln!(text, "dataDirSize={data_size}")?;
     writeln!(text, "dataLogDir={}", directory(&config.log_directory))?;

@@ -92,7 +92,7 @@ pub(super) fn pairs(text: &mut String, context: &Context, seen: &Seen) -> fmt::R
     pair("approximate_data_size", &status.data_bytes)?;
     pair("global_sessions", &status.sessions)?;
     pair("uptime", &context.began.elapsed().as_millis())?;
-    pair("auth_failed_count", &metrics.auth_failed)?;
+    pair("auth_failed_count", &(metrics.auth_failed + context.failed_handshakes.load(Relaxed)))?;
     pair("invalid_peer_messages", &metrics.invalid_messages)?;
     pair("last_client_response_size", &responses.last)?;
     pair("min_client_response_size", &responses.min)?;

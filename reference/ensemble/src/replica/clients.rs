@@ -11,6 +11,7 @@ use highwater_core::coordination::address_identity;
 use highwater_jute::request::PathRequest;
 use highwater_jute::{ErrorCode, Id, Request};
 
+use super::SaslServer;
 use crate::message::{ClientId, Output};
 
 /// A connected client.
@@ -20,6 +21,10 @@ pub(super) struct Client {
     address: IpAddr,
     /// Its identities for ACL checks.
     pub(super) identities: Vec<Id>,
+    /// Its SASL exchange, if the server has SASL.
+    pub(super) sasl: Option<Box<dyn SaslServer>>,
+    /// Whether it has failed to authenticate. Its further frames are dropped until it is disconnected.
+    pub(super) is_refused: bool,
     /// Its session id and timeout in milliseconds, set once it has requested a session.
     pub(super) session: Option<(i64, i32)>,
     /// Its pending requests, oldest first.
@@ -58,7 +63,7 @@ pub(super) enum Waiting {
     Reply { xid: i32, error: ErrorCode },
     /// A response that does not depend on the tree, with the `zxid` that ZooKeeper gives it. The client is
     /// then disconnected if `is_last`.
-    Aside { xid: i32, zxid: i64, error: i32, body: &'static [u8], is_last: bool },
+    Aside { xid: i32, zxid: i64, error: i32, body: Vec<u8>, is_last: bool },
     /// A request of a session that has moved to another server. It ends the connection when its turn comes.
     Moved,
 }
@@ -82,6 +87,8 @@ impl Clients {
         let client = Client {
             address: address.to_canonical(),
             identities: vec![address_identity(address)],
+            sasl: None,
+            is_refused: false,
             session: None,
             line: VecDeque::new(),
             out: Vec::new(),

@@ -78,8 +78,10 @@ impl<D: Disk> Replica<D> {
             self.led = Zxid { epoch, counter: 0 };
         }
         self.reset_proposal_sizes();
+        let mut proposer = Proposer::new(&self.database, self.config.tick, self.now);
+        proposer.set_providers(&self.authentication.providers);
         self.role = Role::Leading(Box::new(Leading {
-            proposer: Proposer::new(&self.database, self.config.tick, self.now),
+            proposer,
             prepared: Vec::new(),
             next: Zxid { epoch, counter: next },
             syncs: VecDeque::new(),

@@ -6,6 +6,7 @@
 //! | `open` | recovery of the latest snapshot, the log after it, and the epochs |
 //! | `clients` | client connections and their pending requests |
 //! | `sessions` | creating and resuming sessions |
+//! | `authentication` | clients' identities, and which of them the server requires |
 //! | `requests` | client requests, answered locally or turned into transactions by the leader |
 //! | `applying` | applying committed transactions to the tree, with responses and watches |
 //! | `leading` | request processing and session expiry on the leader |
@@ -15,6 +16,7 @@
 //! | `metrics` | counters for the four-letter words |
 
 mod applying;
+mod authentication;
 mod clients;
 mod flushes;
 mod leading;
@@ -47,6 +49,7 @@ use crate::message::{ClientId, Input, LinkId, Mode, Output, Status};
 use crate::pop_back_if;
 use crate::wire::{read_notification, write_notification};
 
+pub use self::authentication::{Authentication, SaslServer};
 pub use self::flushes::{Flushed, Flusher};
 pub use self::metrics::{BufferStats, Metrics};
 
@@ -82,6 +85,7 @@ pub struct Replica<D: Disk> {
     /// Unapplied transactions up to this zxid must be read from the log.
     unread: Zxid,
     clients: Clients,
+    authentication: Authentication,
     links: BTreeMap<Link, LinkState<D>>,
     flushes: Flushes<D>,
     taking: Option<SnapshotInProgress<D>>,

@@ -128,6 +128,7 @@ impl<D: Disk> Replica<D> {
             scratch: Vec::new(),
             metrics: Metrics::default(),
             keeps_digests: false,
+            authentication: super::Authentication::default(),
             stopped: false,
         };
         replica.set_members();

@@ -1,11 +1,10 @@
 //! Client request handling.
 
 use bytes::Bytes;
-use highwater_core::coordination::{self, authenticate, is_proposed};
+use highwater_core::coordination::{self, is_proposed};
 use highwater_jute::codec::Record;
 use highwater_jute::connect::{ReplyHeader, RequestHeader};
 use highwater_jute::quorum::packet;
-use highwater_jute::request::AuthRequest;
 use highwater_jute::{ErrorCode, OpCode, Request};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
@@ -17,12 +16,6 @@ use crate::message::ClientId;
 
 /// A client's next request is held back while its backlog of responses exceeds this many bytes.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
-
-/// The maximum total size of a connection's identities. They are sent to the leader with each write.
-const IDENTITY_BYTES_MAX: usize = 64 << 10;
-
-/// A null buffer on the wire.
-const NULL: &[u8] = &[0xff; 4];
 
 impl<D: Disk> Replica<D> {
     /// Whether a client's next frame should be passed in now, given the bytes that the driver has yet to
@@ -39,7 +32,7 @@ impl<D: Disk> Replica<D> {
 
     pub(super) fn take_frame(&mut self, client: ClientId, frame: Bytes) -> Result<(), LogError> {
         match self.clients.get(client) {
-            None => {}
+            None | Some(Client { is_refused: true, .. }) => {}
             Some(known) if known.session.is_none() => self.connect(client, &frame),
             Some(_) => self.take_request(client, &frame)?,
         }
@@ -58,6 +51,10 @@ impl<D: Disk> Replica<D> {
             self.close_client(client);
             return Ok(());
         };
+        if !self.is_authenticated(client) && ![OpCode::Auth.number(), OpCode::Sasl.number()].contains(&op) {
+            self.refuse_unauthenticated(client, xid);
+            return Ok(());
+        }
         // These operations are internal to servers, except for a check, which is only valid inside a multi.
         let others = [OpCode::CreateSession, OpCode::DeleteContainer, OpCode::Check, OpCode::Error];
         let Some(op) = OpCode::from_number(op).filter(|op| !others.contains(op)) else {
@@ -66,7 +63,7 @@ impl<D: Disk> Replica<D> {
                 format_args!("was disconnected: found the operation {op}, expected a client operation"),
             );
             let error = ErrorCode::Unimplemented.number();
-            self.queue(client, Waiting::Aside { xid, zxid: -1, error, body: &[], is_last: true });
+            self.queue(client, Waiting::Aside { xid, zxid: -1, error, body: Vec::new(), is_last: true });
             return Ok(());
         };
         let request = match Request::read(op, &mut &body[..]) {
@@ -87,21 +84,8 @@ impl<D: Disk> Replica<D> {
             }
         };
         match request {
-            Request::Auth(auth) => {
-                let is_null = auth.auth.is_empty() && body.ends_with(NULL);
-                let refusal = self.add_identities(client, &auth, is_null).err();
-                if let Some(reason) = &refusal {
-                    self.metrics.auth_failed += 1;
-                    self.report_of(client, format_args!("was disconnected: {reason}"));
-                }
-                let is_last = refusal.is_some();
-                let error = if is_last { ErrorCode::AuthFailed.number() } else { 0 };
-                self.queue(client, Waiting::Aside { xid, zxid: 0, error, body: &[], is_last });
-            }
-            // A ZooKeeper without SASL answers with no token too. The client gains no identity.
-            Request::Sasl(_) => {
-                self.queue(client, Waiting::Aside { xid, zxid: 0, error: 0, body: NULL, is_last: false });
-            }
+            Request::Auth(auth) => self.take_auth(client, xid, &auth, body),
+            Request::Sasl(sasl) => self.take_sasl(client, xid, &sasl.token.unwrap_or_default()),
             // Never forwarded: a real ZooKeeper as leader might change the members, which this server cannot follow.
             Request::Reconfig(_) => self.tell(client, xid, ErrorCode::ReconfigDisabled),
             request if is_proposed(&request) => {
@@ -160,20 +144,6 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Gives a client the identities that it proves, or says why not.
-    fn add_identities(&mut self, client: ClientId, auth: &AuthRequest, is_null: bool) -> Result<(), String> {
-        let identities = authenticate(&auth.scheme, &auth.auth, self.config.super_digest.as_deref())
-            .filter(|identities| identities.is_empty() || !is_null)
-            .ok_or_else(|| format!("found no identity of the scheme {:?}", auth.scheme))?;
-        let Some(known) = self.clients.get_mut(client) else { return Ok(()) };
-        known.identities.retain(|identity| !identities.contains(identity));
-        known.identities.extend(identities);
-        if known.identities.iter().map(|identity| identity.id.len()).sum::<usize>() > IDENTITY_BYTES_MAX {
-            return Err(format!("its identities exceed {IDENTITY_BYTES_MAX} bytes"));
-        }
-        Ok(())
-    }
-
     /// Whether the client's session has moved to another server. Only the leader knows.
     fn has_left(&self, client: ClientId) -> bool {
         let Role::Leading(leading) = &self.role else { return false };
@@ -186,7 +156,7 @@ impl<D: Disk> Replica<D> {
         self.queue(client, Waiting::Reply { xid, error });
     }
 
-    fn queue(&mut self, client: ClientId, what: Waiting) {
+    pub(super) fn queue(&mut self, client: ClientId, what: Waiting) {
         self.clients.wait(client, what);
         self.advance(client);
     }
@@ -280,7 +250,7 @@ impl<D: Disk> Replica<D> {
                 Some(Waiting::Moved) => return self.close_moved(client),
                 Some(Waiting::Reply { xid, error }) => self.reply(client, xid, Err(error), &[]),
                 Some(Waiting::Aside { xid, zxid, error, body, is_last }) => {
-                    self.send_reply(client, ReplyHeader { xid, zxid, err: error }, body);
+                    self.send_reply(client, ReplyHeader { xid, zxid, err: error }, &body);
                     if is_last {
                         return self.close_client(client);
                     }

@@ -14,8 +14,8 @@ pub use server::{Authenticated, Exchange, SaslServer};
 /// The default of `sasl.server.max.receive.size`.
 pub(crate) const MESSAGE_BYTES_MAX: u32 = 512 << 10;
 
-const MALFORMED: &str = "a malformed message";
-const OTHER_IDENTITY: &str = "it asked to act as another user";
+pub(crate) const MALFORMED: &str = "a malformed message";
+pub(crate) const OTHER_IDENTITY: &str = "it asked to act as another user";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mechanism {
@@ -71,6 +71,6 @@ fn sasl_name(text: &str) -> Option<String> {
 }
 
 /// The cause of a failed check of a password. An unknown name is left out, since it may be a password in the wrong field.
-fn wrong_password(user: &str, is_known: bool) -> String {
+pub(crate) fn wrong_password(user: &str, is_known: bool) -> String {
     if is_known { format!("a wrong password for {user:?}") } else { "an unknown user".to_owned() }
 }

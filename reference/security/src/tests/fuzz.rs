@@ -15,7 +15,7 @@ use crate::tls::Certificate;
 use crate::tls::principal::Rules;
 
 /// `accepts` must take the input as it is.
-fn fuzz(valid: &[u8], accepts: impl Fn(&[u8]) -> bool) {
+pub(super) fn fuzz(valid: &[u8], accepts: impl Fn(&[u8]) -> bool) {
     assert!(accepts(valid));
     let edit = (
         any::<Index>(),

@@ -3,6 +3,7 @@
 mod fuzz;
 mod sasl;
 mod tls;
+mod zookeeper;
 
 use crate::{Acceptor, Connector, Settings};
 

@@ -7,6 +7,7 @@ mod certificate;
 mod encrypted;
 pub(crate) mod principal;
 mod trust;
+pub(crate) mod zookeeper;
 
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
@@ -63,16 +64,16 @@ impl TlsServer {
         let acceptor = TlsAcceptor::from(self.config.current().await);
         let stream = acceptor.accept(Buffered::new(socket)).await.map_err(explain)?;
         let user = match stream.get_ref().1.peer_certificates() {
-            Some([own, ..]) if names_user => {
-                let name = Certificate::parse(own).and_then(|own| own.distinguished_name());
-                let name = name
-                    .ok_or_else(|| denied("TLS: the subject of its certificate is malformed".to_owned()))?;
-                Some(self.rules.apply(&name).map_err(denied)?)
-            }
+            Some([own, ..]) if names_user => Some(self.rules.apply(&subject(own)?).map_err(denied)?),
             _ => None,
         };
         Ok((Stream::encrypted(Encrypted::new(stream.into())), user))
     }
+}
+
+fn subject(certificate: &[u8]) -> io::Result<String> {
+    let name = Certificate::parse(certificate).and_then(|own| own.distinguished_name());
+    name.ok_or_else(|| denied("TLS: the subject of its certificate is malformed".to_owned()))
 }
 
 #[derive(Debug)]

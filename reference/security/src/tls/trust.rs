@@ -78,6 +78,19 @@ impl Trust {
         }
     }
 
+    /// Checks that a certificate is made out to this host.
+    pub(super) fn check_host(
+        &self,
+        own: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+    ) -> Result<(), Error> {
+        if self.subject_names(own, issuers, host) {
+            return Ok(());
+        }
+        verify_server_name(&ParsedCertificate::try_from(own)?, host)
+    }
+
     /// Nothing checks a common name against name constraints, so it counts only where there are none.
     fn subject_names(&self, own: &[u8], issuers: &[CertificateDer<'_>], host: &ServerName<'_>) -> bool {
         let name = Certificate::parse(own).and_then(|own| own.host_in_subject());
@@ -124,8 +137,8 @@ impl ServerCertVerifier for Trust {
                 self.algorithms.all,
             )?;
         }
-        if self.checks_host && !self.subject_names(own, issuers, host) {
-            verify_server_name(&parsed, host)?;
+        if self.checks_host {
+            self.check_host(own, issuers, host)?;
         }
         Ok(ServerCertVerified::assertion())
     }

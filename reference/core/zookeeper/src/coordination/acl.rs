@@ -30,7 +30,12 @@ fn is_world(id: &Id) -> bool {
 /// # Errors
 /// [`InvalidAcl`](ErrorCode::InvalidAcl) if the ACL would be empty or names an invalid identity, or if
 /// expanding `auth` takes more than `room` bytes. The bytes used are subtracted from `room`.
-pub(super) fn resolve(list: Vec<Acl>, identities: &[Id], room: &mut usize) -> Result<Vec<Acl>, ErrorCode> {
+pub(super) fn resolve(
+    list: Vec<Acl>,
+    identities: &[Id],
+    providers: &[&str],
+    room: &mut usize,
+) -> Result<Vec<Acl>, ErrorCode> {
     if is_open(&list) {
         return Ok(list);
     }
@@ -50,7 +55,9 @@ pub(super) fn resolve(list: Vec<Acl>, identities: &[Id], room: &mut usize) -> Re
                 *room = room.checked_sub(identity.id.len()).ok_or(ErrorCode::InvalidAcl)?;
                 resolved.push(Acl { perms: acl.perms, id: identity.clone() });
             }
-        } else if identity::is_valid(&acl.id) {
+        } else if identity::is_valid(&acl.id)
+            || (providers.contains(&&*acl.id.scheme) && identity::is_valid_with_provider(&acl.id))
+        {
             resolved.push(acl.clone());
         } else {
             return Err(ErrorCode::InvalidAcl);

@@ -1,4 +1,4 @@
-//! Client identities in the `digest`, `ip` and `world` schemes.
+//! Client identities in the `digest`, `ip`, `sasl`, `x509` and `world` schemes.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -55,9 +55,37 @@ pub(super) fn is_valid(id: &Id) -> bool {
     }
 }
 
+/// Whether an ACL may contain this id on a server that has a provider for its scheme.
+pub(super) fn is_valid_with_provider(id: &Id) -> bool {
+    match &*id.scheme {
+        // NAME, or NAME[/HOST]@REALM.
+        "sasl" => id
+            .id
+            .split_once('@')
+            .is_none_or(|(name, realm)| name.matches('/').count() <= 1 && !realm.contains(['/', '@'])),
+        "x509" => id.id.is_empty() || is_distinguished_name(&id.id),
+        _ => false,
+    }
+}
+
+/// Whether the text is a list of `TYPE=VALUE` (RFC 2253).
+fn is_distinguished_name(text: &str) -> bool {
+    let (mut is_escaped, mut is_quoted) = (false, false);
+    let is_separator = |letter| {
+        let is_plain = !core::mem::take(&mut is_escaped);
+        is_escaped = is_plain && letter == '\\';
+        is_quoted ^= is_plain && letter == '"';
+        is_plain && !is_quoted && matches!(letter, ',' | ';' | '+')
+    };
+    let is_type = |name: &str| {
+        !name.is_empty() && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '.')
+    };
+    text.split(is_separator).all(|part| part.split_once('=').is_some_and(|(name, _)| is_type(name.trim())))
+}
+
 /// Whether `identity` counts as authenticated. An address does not.
 pub(super) fn is_authenticated(identity: &Id) -> bool {
-    identity.scheme == "digest"
+    matches!(&*identity.scheme, "digest" | "sasl" | "x509")
 }
 
 /// Whether `identity` matches the ACL entry's `id`.
@@ -66,7 +94,8 @@ pub(super) fn matches(identity: &Id, id: &Id) -> bool {
         return false;
     }
     match &*id.scheme {
-        "digest" => identity.id == id.id,
+        "digest" | "x509" => identity.id == id.id,
+        "sasl" => identity.id == id.id || identity.id == "super",
         "ip" => network(&id.id).or_else(|| mapped_network(&id.id)).is_some_and(|(network, bits)| {
             let address = identity.id.parse().ok();
             address.is_some_and(|address: IpAddr| {
@@ -81,7 +110,7 @@ pub(super) fn matches(identity: &Id, id: &Id) -> bool {
 pub(super) fn describe(identity: &Id) -> ClientInfo {
     let user = match &*identity.scheme {
         "digest" => identity.id.split(':').next().unwrap_or_default(),
-        "ip" => &identity.id,
+        "ip" | "sasl" | "x509" => &identity.id,
         _ => "",
     };
     ClientInfo { auth_scheme: identity.scheme.clone(), user: user.into() }

@@ -28,7 +28,7 @@
 //!    ([`Proposer::expire`]), it proposes closing it.
 //!
 //! # Not implemented
-//! Quotas, local sessions, membership changes, SASL and X.509. A `check` outside a multi is rejected, because
+//! Quotas, local sessions and membership changes. A `check` outside a multi is rejected, because
 //! ZooKeeper writes it to its log and then cannot read it back. ZooKeeper also writes a tree digest with each
 //! snapshot, and ignores it if it is empty. [`Database::digest`] computes the digest on demand, and it is
 //! maintained only after [`Database::keep_digests`].

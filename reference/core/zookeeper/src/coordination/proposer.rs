@@ -67,6 +67,7 @@ pub struct Proposer {
     undo: Vec<(Arc<str>, Option<Change>)>,
     /// How much of [`AUTH_BYTES_MAX`] the current request has left.
     auth_room: usize,
+    providers: Vec<&'static str>,
     /// The ephemeral nodes in `changes`, by session.
     ephemerals: BTreeSet<(i64, Arc<str>)>,
     /// Session closes in flight.
@@ -134,10 +135,16 @@ impl Proposer {
             queue: VecDeque::new(),
             undo: Vec::new(),
             auth_room: AUTH_BYTES_MAX,
+            providers: Vec::new(),
             ephemerals: BTreeSet::new(),
             closing: VecDeque::new(),
             expiry,
         }
+    }
+
+    /// Says which of the schemes `sasl` and `x509` a new ACL may name (`coordination/acl/3`). At first it is neither.
+    pub fn set_providers(&mut self, schemes: &[&'static str]) {
+        self.providers = schemes.to_vec();
     }
 
     /// Turns a request into the transaction `zxid`, at `time_ms` (milliseconds since 1970). A rejected
@@ -388,7 +395,7 @@ impl Proposer {
             Request::SetAcl(set) => {
                 self.check_session(turn)?;
                 is_valid_path(&set.path).then_some(()).ok_or(ErrorCode::BadArguments)?;
-                let acl = resolve(set.acl, identities, &mut self.auth_room)?;
+                let acl = resolve(set.acl, identities, &self.providers, &mut self.auth_room)?;
                 let mut node = self.find(database, &set.path)?;
                 may(&node, perms::ADMIN)?;
                 let version = next_version(node.aversion, set.version)?;
@@ -448,7 +455,7 @@ impl Proposer {
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
-        let acl = resolve(acl, identities, &mut self.auth_room)?;
+        let acl = resolve(acl, identities, &self.providers, &mut self.auth_room)?;
         let mut parent = self.find(database, above)?;
         if !allows(&parent.acl, perms::CREATE, identities) {
             return Err(ErrorCode::NoAuth);
