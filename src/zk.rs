@@ -3,11 +3,13 @@
 //! A line is parsed before anything connects, so help and usage errors need no server.
 
 mod commands;
+mod connection;
 mod line;
 mod session;
 mod shown;
 
 use std::io::{self, BufRead, IsTerminal};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -30,6 +32,9 @@ pub(crate) struct ZkArguments {
     /// The connection and session timeout (zkCli.sh: -timeout MILLISECONDS)
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     timeout: Duration,
+    /// A file with the Java client's settings of TLS and SASL, which CLIENT_JVMFLAGS may have too
+    #[arg(long, value_name = "FILE")]
+    client_configuration: Option<PathBuf>,
     /// The command to run; without one, commands are read from standard input
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<String>,
@@ -54,8 +59,12 @@ enum Link {
 }
 
 pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
-    let mut options =
-        Options { servers: arguments.server.clone(), timeout: arguments.timeout, read_only: false };
+    let mut options = Options {
+        servers: arguments.server.clone(),
+        timeout: arguments.timeout,
+        read_only: false,
+        configuration: arguments.client_configuration.clone(),
+    };
     let command = line::take_options(&arguments.command, &mut options)?;
     let mut shell =
         Shell { options, link: Link::Unused, history: Vec::new(), prints_watches: Arc::new(true.into()) };

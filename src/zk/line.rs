@@ -16,13 +16,9 @@ use crate::output::{self, Failure};
 
 const NO_QUOTAS: &str = "Highwater's servers neither count nor enforce quotas";
 
-/// The options and commands of `zkCli.sh` that are refused, and why.
-const REFUSED: [(&str, &str); 4] = [
-    ("-client-configuration", "its settings are for the Java client, and there is no TLS or SASL"),
-    ("setquota", NO_QUOTAS),
-    ("listquota", NO_QUOTAS),
-    ("delquota", NO_QUOTAS),
-];
+/// The commands of `zkCli.sh` that are refused, and why.
+const REFUSED: [(&str, &str); 3] =
+    [("setquota", NO_QUOTAS), ("listquota", NO_QUOTAS), ("delquota", NO_QUOTAS)];
 
 /// A line of the shell.
 #[derive(Debug, Parser)]
@@ -305,7 +301,6 @@ pub(super) fn take_options<'a>(
     while let [option, rest @ ..] = words
         && option.starts_with('-')
     {
-        refuse(option)?;
         words = rest;
         let mut value = |what: &str| {
             let (value, rest) = words
@@ -323,6 +318,9 @@ pub(super) fn take_options<'a>(
                 options.timeout = time.map_err(|_| {
                     Failure::usage(format!("{option}: found {text:?}, expected milliseconds"))
                 })?;
+            }
+            "-client-configuration" | "--client-configuration" => {
+                options.configuration = Some(value("a file")?.into())
             }
             "-r" => options.read_only = true,
             // The shell always waits.

@@ -4,8 +4,10 @@
 //! they arrive, and the server's answer to removing a watch.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream, ToSocketAddrs};
+use std::io::{self, Write};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -17,6 +19,7 @@ use highwater_jute::request::{AuthRequest, SetWatches2Request, SetWatchesRequest
 use highwater_jute::{ErrorCode, Record, Request, encode};
 use highwater_text::printable;
 
+use super::connection::{Connector, read_frame};
 use super::{line, shown};
 use crate::output::Failure;
 
@@ -26,9 +29,6 @@ const CLOSING_MAX: Duration = Duration::from_secs(1);
 /// The pause between rounds of attempts to reconnect.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// A greater length is not a response.
-const FRAME_MAX: u32 = 256 << 20;
-
 /// How to connect.
 #[derive(Debug, Clone)]
 pub(super) struct Options {
@@ -37,6 +37,8 @@ pub(super) struct Options {
     pub(super) timeout: Duration,
     /// Whether a server that is cut off from its ensemble will do.
     pub(super) read_only: bool,
+    /// The file with the settings of TLS and SASL.
+    pub(super) configuration: Option<PathBuf>,
 }
 
 type Answer = Result<Vec<u8>, ErrorCode>;
@@ -77,6 +79,7 @@ impl Session {
         };
         let (jobs, queue) = channel();
         let mut worker = Worker {
+            connector: Connector::new(options.configuration.as_deref()).map_err(Failure::usage)?,
             hosts: hosts.split(',').map(str::trim).map(with_port).collect(),
             root: root.clone(),
             timeout: options.timeout,
@@ -98,9 +101,7 @@ impl Session {
             watches: BTreeSet::new(),
             end: None,
         };
-        worker.connect().map_err(|why| {
-            Failure::failed(format!("{servers}: {why}. Is it running and serving clients?"))
-        })?;
+        worker.connect().map_err(|why| Failure::failed(format!("{servers}: {why}")))?;
         thread::spawn(move || worker.run(&queue));
         Ok(Self { jobs, root })
     }
@@ -166,6 +167,7 @@ enum Watch {
 
 /// The thread that owns the connection.
 struct Worker {
+    connector: Connector,
     hosts: Vec<String>,
     root: String,
     /// How long to try to connect.
@@ -174,7 +176,7 @@ struct Worker {
     hello: ConnectRequest,
     jobs: Sender<Job>,
     watcher: Watcher,
-    stream: Option<TcpStream>,
+    stream: Option<UnixStream>,
     connection: u64,
     heard: Instant,
     said: Instant,
@@ -243,24 +245,27 @@ impl Worker {
         let mut why = String::new();
         let share = self.timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         for _ in 0..self.hosts.len() {
-            let dialled = dial(&self.hosts[0], &self.hello, share.max(Duration::from_millis(1)));
+            let dialled =
+                self.connector.dial(&self.hosts[0], &self.hello, share.max(Duration::from_millis(1)));
             // After a failure, now or later, the next one is tried first.
             self.hosts.rotate_left(1);
             match dialled.and_then(|(stream, granted)| self.begin(stream, granted)) {
                 Ok(()) => return Ok(()),
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => why = error.to_string(),
                 Err(error) => {
                     why = match error.kind() {
                         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => "no response".to_owned(),
                         io::ErrorKind::UnexpectedEof => "it closed the connection".to_owned(),
                         _ => error.to_string(),
-                    }
+                    };
+                    why += ". Is it running and serving clients?";
                 }
             }
         }
         Err(why)
     }
 
-    fn begin(&mut self, stream: TcpStream, granted: ConnectResponse) -> io::Result<()> {
+    fn begin(&mut self, stream: UnixStream, granted: ConnectResponse) -> io::Result<()> {
         if granted.timeout <= 0 {
             self.end = Some(ErrorCode::SessionExpired);
             return Ok(());
@@ -268,7 +273,6 @@ impl Worker {
         let hello = &mut self.hello;
         (hello.session_id, hello.password, hello.timeout) =
             (granted.session_id, granted.password, granted.timeout);
-        stream.set_read_timeout(None)?;
         stream.set_write_timeout(Some(Duration::from_millis(granted.timeout.unsigned_abs().into())))?;
         let (mut reader, jobs, connection) = (stream.try_clone()?, self.jobs.clone(), self.connection);
         thread::spawn(move || {
@@ -396,32 +400,4 @@ impl Worker {
             zxid,
         );
     }
-}
-
-/// Connects to a server and asks for the session.
-fn dial(host: &str, hello: &ConnectRequest, timeout: Duration) -> io::Result<(TcpStream, ConnectResponse)> {
-    let mut stream = Err(io::Error::other("the name has no address"));
-    for address in host.to_socket_addrs()? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&address, timeout));
-    }
-    let mut stream = stream?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(&encode(&encode(hello)))?;
-    let granted = ConnectResponse::read(&mut &read_frame(&mut stream)?[..]).map_err(io::Error::other)?;
-    Ok((stream, granted))
-}
-
-fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
-    let length = u32::from_be_bytes(length);
-    if length > FRAME_MAX {
-        return Err(io::Error::other(format!(
-            "found a frame of {length} bytes, expected ZooKeeper's protocol"
-        )));
-    }
-    let mut frame = vec![0; length as usize];
-    stream.read_exact(&mut frame)?;
-    Ok(frame)
 }

@@ -140,7 +140,7 @@ fn help_and_usage_errors_need_no_server() {
         ("create /a x world:anyone:rx", "Unknown perm type: x"),
         ("set -b /a !", "Base64"),
         ("setquota -n 1 /a", "setquota is not supported: "),
-        ("-client-configuration x ls /", "is not supported: "),
+        ("-client-configuration /no/file ls /", "/no/file: found "),
         ("-timeout soon ls /", "milliseconds"),
     ] {
         let (_, err, exit) = zk(line, "");

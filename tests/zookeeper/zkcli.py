@@ -56,7 +56,7 @@ def check_lists(highwater: str, java: list[str], jar: Path) -> Iterator[str]:
             yield f"the option {name} {option}"
     leading = {text for text in constants(jar, r"ZooKeeperMain\$MyCommandOptions") if re.fullmatch(r"-[\w-]+", text)}
     for option in leading:
-        told = run(*zk, option, *(["1"] if option in ("-server", "-timeout") else []), "version")
+        told = run(*zk, option, *(["1"] if option in ("-server", "-timeout", "-client-configuration") else []), "version")
         if told.returncode and f"{option} is not supported: " not in told.stdout:
             yield f"the option {option}: {told.stdout}"
     words = sorted(line[1] for line in lines if line[0] == "word")

@@ -38,7 +38,8 @@ const VOTERS_MAX: usize = 64;
 
 pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let zookeeper = zookeeper::read(&mut values);
-    let coordination = hosted(&mut values, zookeeper.is_some());
+    let (coordination, coordination_security) = hosted(&mut values, zookeeper.is_some()).unzip();
+    let sets_zookeeper_acls = values.is_on(zookeeper::ACLS);
     let roles = if zookeeper.is_some() { Some(Roles::BROKER) } else { roles(&mut values) };
     let Some(roles) = roles else { return Err(values.findings.into_error()) };
     let generated_ids_above = zookeeper.as_ref().and_then(|_| zookeeper::generated_ids_above(&mut values));
@@ -86,6 +87,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         roles,
         zookeeper,
         coordination,
+        coordination_security,
+        sets_zookeeper_acls,
         voters,
         bootstrap_servers,
         joins_by_itself,

@@ -4,7 +4,7 @@
 //! complete ZooKeeper-era cluster with no other process: each hosts a server, and finds all servers through
 //! `zookeeper.connect`.
 
-use highwater_coordination::ServiceConfig;
+use highwater_coordination::{SecurityConfig, ServiceConfig};
 use highwater_settings::{ConfigError, Fault};
 
 use super::build::ROLES;
@@ -14,7 +14,7 @@ use super::values::Values;
 pub(super) const PREFIX: &str = "highwater.coordination.";
 
 /// The server that the file configures, if any. Its errors are collected with all the others.
-pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<ServiceConfig> {
+pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<(ServiceConfig, SecurityConfig)> {
     let keys = std::mem::take(&mut values.hosted);
     let (first, key) = keys.iter().map(|(place, key, _)| (*place, format!("{PREFIX}{key}"))).min()?;
     if !is_on_zookeeper && values.is_tried(ROLES) {
@@ -27,12 +27,12 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
             advice,
         );
     }
-    match ServiceConfig::of_keys(values.findings.file(), keys) {
-        Ok(mut config) => {
+    match ServiceConfig::of_keys_secured(values.findings.file(), keys) {
+        Ok((mut config, security)) => {
             for warning in std::mem::take(&mut config.warnings) {
                 values.warn(warning.place, &format!("{PREFIX}{}", warning.key), warning.message);
             }
-            Some(config)
+            Some((config, security))
         }
         Err(ConfigError { faults, .. }) => {
             for Fault { place, key, found, expected, cure: advice } in faults {
@@ -40,5 +40,12 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
             }
             None
         }
+    }
+}
+
+impl super::ServerConfig {
+    /// The TLS and SASL of the hosted [coordination server](Self::coordination).
+    pub fn coordination_security(&self) -> SecurityConfig {
+        self.coordination_security.clone().unwrap_or_default()
     }
 }

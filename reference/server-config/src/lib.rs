@@ -60,7 +60,7 @@ use std::time::Duration;
 pub use authorizer::AuthorizerConfig;
 pub use bootstrap::Bootstrap;
 pub use consumer_groups::ConsumerGroups;
-use highwater_coordination::ServiceConfig;
+use highwater_coordination::{SecurityConfig, ServiceConfig};
 use highwater_core::NodeId;
 use highwater_core::controller::Endpoint;
 use highwater_log::files::meta_properties::MetaProperties;
@@ -125,6 +125,8 @@ pub struct ServerConfig {
     pub warnings: Vec<Warning>,
     bootstrap_servers: Vec<(String, u16)>,
     joins_by_itself: bool,
+    coordination_security: Option<SecurityConfig>,
+    sets_zookeeper_acls: bool,
     add_partitions_retry_backoff: (Duration, Duration),
     advertised_controllers: Vec<Listener>,
     /// The rest of `log.dirs`.

@@ -10,7 +10,7 @@ use super::values::Values;
 
 pub(super) const ZOOKEEPER: &str = "zookeeper.connect";
 const TLS: &str = "zookeeper.ssl.client.enable";
-const ACLS: &str = "zookeeper.set.acl";
+pub(super) const ACLS: &str = "zookeeper.set.acl";
 const GENERATES_ID: &str = "broker.id.generation.enable";
 const RESERVED_IDS: &str = "reserved.broker.max.id";
 
@@ -39,16 +39,16 @@ pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
         let advice = "Use a value such as 127.0.0.1:2181 or 127.0.0.1:2181/kafka.";
         values.refuse(ZOOKEEPER, shown(&given), "a comma-separated list of HOST:PORT", advice);
     }
-    for (key, advice) in [
-        (TLS, "TLS to ZooKeeper is not supported: remove it, and use a plaintext port."),
-        (
-            ACLS,
-            "SASL to ZooKeeper is not supported, so anyone could change the broker's znodes. Remove it to accept that.",
-        ),
-    ] {
-        if values.is_on(key) {
-            values.refuse(key, "true", "false", advice);
+    for key in [TLS, ACLS] {
+        if let Some(value) = values.given(key).filter(|value| !value.eq_ignore_ascii_case("false")).map(shown)
+            && !values.is_on(key)
+        {
+            values.refuse(key, value, "true or false", "Correct it.");
         }
+    }
+    if values.is_on(TLS) {
+        let advice = "TLS to ZooKeeper is not supported: remove it, and use its clientPort with SASL.";
+        values.refuse(TLS, "true", "false", advice);
     }
     let session_timeout = values.milliseconds("zookeeper.session.timeout.ms", 1);
     Some(ZooKeeper { connect: servers.join(",") + root, session_timeout })
@@ -79,4 +79,11 @@ pub(super) fn generated_ids_above(values: &mut Values) -> Option<i32> {
         values.refuse(RESERVED_IDS, shown(&text), "a whole number, 0 or more", "Correct it, or remove it.");
     }
     reserved.or(Some(DEFAULT_RESERVED_IDS))
+}
+
+impl super::ServerConfig {
+    /// `zookeeper.set.acl`: whether only the brokers' SASL user may change the znodes that this broker creates.
+    pub fn sets_zookeeper_acls(&self) -> bool {
+        self.sets_zookeeper_acls
+    }
 }

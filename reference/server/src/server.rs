@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::api::{Context, ListenerKind};
-use crate::config::{ServerConfig, ZooKeeper};
+use crate::config::ServerConfig;
 use crate::connection::{Gate, listen};
 use crate::controllers::Controllers;
 use crate::flaws::Flaws;
@@ -29,7 +29,7 @@ use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::security::{self, Connectors};
 use crate::stopping::nobody_answers;
 use crate::translate::SenderInfo;
-use crate::zookeeper::{self, Dependencies, Routes};
+use crate::zookeeper::{self, Access, Dependencies, Routes};
 use crate::{directories, metrics, voters};
 
 /// How long connections may take to drain once the node has stopped.
@@ -116,7 +116,11 @@ impl Server {
         let began = Instant::now();
         let coordination = match &config.coordination {
             Some(hosted) => {
-                let started = highwater_coordination::Server::start(hosted.clone()).await;
+                let started = highwater_coordination::Server::start_secured(
+                    hosted.clone(),
+                    config.coordination_security(),
+                )
+                .await;
                 let started =
                     started.map_err(|error| StartError(format!("the coordination server: {error}")))?;
                 tracing::info!(address = %started.address(), "coordination server");
@@ -153,14 +157,15 @@ impl Server {
                 let disk = RealDisk::open(&config.log_directory).ok();
                 let known = disk.and_then(|disk| meta_properties::load(&disk).ok()?);
                 let (cluster_id, node_id) = known.map(|found| (found.cluster_id, found.node_id)).unzip();
-                let (client, cluster_id) = join(zookeeper, cluster_id).await.map_err(StartError)?;
+                let access = Access::new(zookeeper, config.sets_zookeeper_acls()).map_err(StartError)?;
+                let (client, cluster_id) = join(&access, cluster_id).await.map_err(StartError)?;
                 if let Some(reserved) = config.generated_ids_above {
                     config.assign_id(match node_id {
                         Some(id) => id,
                         None => zookeeper::generate_id(&client, reserved).await.map_err(StartError)?,
                     });
                 }
-                Some((client, cluster_id))
+                Some(((client, access), cluster_id))
             }
             None => None,
         };
@@ -415,10 +420,10 @@ type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 #[inline(never)]
 fn join(
-    config: &ZooKeeper,
+    access: &Access,
     known: Option<String>,
 ) -> Boxed<'_, Result<(zookeeper_client::Client, String), String>> {
-    Box::pin(zookeeper::join(config, known))
+    Box::pin(zookeeper::join(access, known))
 }
 
 #[inline(never)]
@@ -429,7 +434,7 @@ fn start_node(
     connectors: Arc<Connectors>,
     disk: RealDisk,
     running: mpsc::Sender<()>,
-    client: Option<zookeeper_client::Client>,
+    client: Option<(zookeeper_client::Client, Access)>,
 ) -> Boxed<'_, Result<(NodeTask, Option<zookeeper::Handle>), StartError>> {
     Box::pin(open_node(config, node_config, controllers, connectors, disk, running, client))
 }
@@ -441,7 +446,7 @@ async fn open_node(
     connectors: Arc<Connectors>,
     disk: RealDisk,
     running: mpsc::Sender<()>,
-    client: Option<zookeeper_client::Client>,
+    client: Option<(zookeeper_client::Client, Access)>,
 ) -> Result<(NodeTask, Option<zookeeper::Handle>), StartError> {
     let origin = tokio::time::Instant::now().into_std();
     let node_config = NodeConfig { clock_origin_ms: wall_ms(), ..node_config };
@@ -472,13 +477,13 @@ async fn open_node(
         spawn(origin, config.limits.queued_requests_max, trace_file, controllers, connectors, open, routes)
             .await
             .map_err(|error| StartError(format!("in {directory}: {error}")))?;
-    if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {
+    if let Some(((client, access), (handle, jobs))) = agent {
         let surroundings = Dependencies {
             config: highwater_zookeeper_mode::Config {
                 node: timeouts.clone(),
                 inter_broker_listener: inter_broker.clone().unwrap_or_default(),
             },
-            zookeeper: zookeeper.clone(),
+            zookeeper: access,
             client,
             origin,
             node: node.handle.clone(),

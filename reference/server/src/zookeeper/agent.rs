@@ -16,8 +16,7 @@ use tokio::time::sleep_until;
 use zookeeper_client::Client;
 
 use super::channel::{self, ControllerChannelManager};
-use super::{Handle, Job, client, open};
-use crate::config::ZooKeeper;
+use super::{Access, Handle, Job, client, open};
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, Peers, now};
 
@@ -30,7 +29,7 @@ const LEAVE_MAX: Duration = Duration::from_secs(1);
 /// An agent's dependencies.
 pub(crate) struct Dependencies {
     pub(crate) config: Config,
-    pub(crate) zookeeper: ZooKeeper,
+    pub(crate) zookeeper: Access,
     /// The session that the server started with.
     pub(crate) client: Client,
     /// The origin of the node's clock.
@@ -60,6 +59,7 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
         peers,
         jobs: handle.jobs.clone(),
         client: None,
+        sets_acls: zookeeper.sets_acls,
         orders: ControllerChannelManager::new(me, channels.clone()),
         channels,
         obeyed: HashMap::new(),
@@ -78,6 +78,7 @@ struct Driver {
     peers: TcpPeers,
     jobs: mpsc::UnboundedSender<Job>,
     client: Option<Client>,
+    sets_acls: bool,
     /// Feeds the task that awaits ZooKeeper's responses.
     pending_responses: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
     orders: ControllerChannelManager,
@@ -103,7 +104,7 @@ async fn wait_for_answers(
 }
 
 /// Maintains a session, and reports each time one starts or ends.
-async fn keep_session(zookeeper: ZooKeeper, first: Client, jobs: mpsc::UnboundedSender<Job>) {
+async fn keep_session(zookeeper: Access, first: Client, jobs: mpsc::UnboundedSender<Job>) {
     let mut next = Some(first);
     loop {
         let client = match next.take() {
@@ -136,7 +137,7 @@ async fn keep_session(zookeeper: ZooKeeper, first: Client, jobs: mpsc::Unbounded
 }
 
 impl Driver {
-    async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<Job>, zookeeper: ZooKeeper, client: Client) {
+    async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<Job>, zookeeper: Access, client: Client) {
         let mut tasks = JoinSet::new();
         tasks.spawn(keep_session(zookeeper, client, self.jobs.clone()));
         loop {
@@ -249,7 +250,7 @@ impl Driver {
 
     async fn ask(&mut self, number: u64, ask: ZkRequest) {
         let pending = match &self.client {
-            Some(client) => client::ask(client, ask).await,
+            Some(client) => client::ask(client, ask, self.sets_acls).await,
             None => Box::pin(std::future::ready(ZkResponse::Lost)),
         };
         // The receiver only ends with this task.
@@ -298,7 +299,7 @@ impl Driver {
         }
         let leave = async {
             for ask in asks {
-                client::ask(&client, ask).await.await;
+                client::ask(&client, ask, self.sets_acls).await.await;
             }
         };
         if tokio::time::timeout(LEAVE_MAX, leave).await.is_err() {

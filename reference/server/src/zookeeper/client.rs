@@ -4,18 +4,19 @@ use std::pin::Pin;
 
 use highwater_zookeeper_mode::{Mode, Node, Op, Stat, Watched, ZkRequest, ZkResponse, tree};
 use tokio::sync::mpsc;
-use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
+use zookeeper_client::{Client, CreateMode, Error, MultiWriteError};
 
 use super::Job;
+use super::access::acls;
 
 /// A pending response.
 pub(super) type PendingResponse = Pin<Box<dyn Future<Output = ZkResponse> + Send>>;
 
 /// Starts a request. It has been sent by the time this returns.
-pub(super) async fn ask(client: &Client, ask: ZkRequest) -> PendingResponse {
+pub(super) async fn ask(client: &Client, ask: ZkRequest, sets_acls: bool) -> PendingResponse {
     let client = client.clone();
     let mut pending: PendingResponse =
-        Box::pin(async move { perform(&client, ask).await.unwrap_or(ZkResponse::Lost) });
+        Box::pin(async move { perform(&client, ask, sets_acls).await.unwrap_or(ZkResponse::Lost) });
     // The library sends a request when it is first polled.
     let first = std::future::poll_fn(|context| std::task::Poll::Ready(pending.as_mut().poll(context))).await;
     match first {
@@ -24,7 +25,7 @@ pub(super) async fn ask(client: &Client, ask: ZkRequest) -> PendingResponse {
     }
 }
 
-async fn perform(client: &Client, ask: ZkRequest) -> Result<ZkResponse, Error> {
+async fn perform(client: &Client, ask: ZkRequest, sets_acls: bool) -> Result<ZkResponse, Error> {
     match ask {
         ZkRequest::Get(paths) => Ok(ZkResponse::Nodes(get(client, &paths).await?)),
         ZkRequest::Names(path) => Ok(ZkResponse::Names(names(client, &path).await?)),
@@ -35,7 +36,7 @@ async fn perform(client: &Client, ask: ZkRequest) -> Result<ZkResponse, Error> {
             let there = names.into_iter().zip(nodes).filter_map(|(name, node)| Some((name, node?)));
             Ok(ZkResponse::Children(there.collect()))
         }
-        ZkRequest::Write(transactions) => write(client, &transactions).await,
+        ZkRequest::Write(transactions) => write(client, &transactions, sets_acls).await,
     }
 }
 
@@ -78,7 +79,7 @@ fn path(op: &Op) -> &str {
     }
 }
 
-async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, Error> {
+async fn write(client: &Client, transactions: &[Vec<Op>], sets_acls: bool) -> Result<ZkResponse, Error> {
     let mut pending = Vec::with_capacity(transactions.len());
     for ops in transactions {
         let mut writer = client.new_multi_writer();
@@ -91,7 +92,7 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, 
                         Mode::Ephemeral => CreateMode::Ephemeral,
                         Mode::Sequential => CreateMode::PersistentSequential,
                     };
-                    writer.add_create(path, data, &mode.with_acls(Acls::anyone_all()))?;
+                    writer.add_create(path, data, &mode.with_acls(acls(sets_acls, path)))?;
                 }
                 Op::Set { path, data, version } => writer.add_set_data(path, data, *version)?,
                 Op::Delete { path } => writer.add_delete(path, None)?,

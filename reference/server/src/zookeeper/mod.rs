@@ -15,6 +15,7 @@
 //! - Sessions are kept alive by a dedicated thread, so a busy broker does not look dead.
 //! - A broker that shuts down cleanly leaves no znode behind, so nobody waits for its session to expire.
 
+mod access;
 mod agent;
 mod channel;
 mod client;
@@ -30,11 +31,12 @@ use highwater_wire::ErrorCode;
 use highwater_zookeeper_mode::{Input, Order, RemainingPartitions, tree};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
-use zookeeper_client::{Acls, Client, CreateMode, Error};
+use zookeeper_client::{Client, Connector, CreateMode, Error};
 
+pub(crate) use access::Access;
+use access::acls;
 pub(crate) use agent::{Dependencies, start};
 
-use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
 use crate::runtime::Peers;
 
@@ -126,15 +128,16 @@ impl Peers for Routes {
 ///
 /// # Errors
 /// A message, if ZooKeeper is unreachable or refuses.
-pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(Client, String), String> {
+pub(crate) async fn join(access: &Access, known: Option<String>) -> Result<(Client, String), String> {
+    let config = &access.config;
     let connect = &config.connect;
     let time_limit = (config.session_timeout * CONNECT_SESSIONS).max(CONNECT_LEAST);
     let new = known.unwrap_or_else(random_id);
     let deadline = tokio::time::Instant::now() + time_limit;
     loop {
         let joining = async {
-            let client = open(config).await?;
-            let id = cluster_id(&client, &new).await?;
+            let client = open(access).await?;
+            let id = cluster_id(&client, access, &new).await?;
             Ok::<_, Error>((client, id))
         };
         let why = match tokio::time::timeout_at(deadline, joining).await {
@@ -144,7 +147,12 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
                     id.map_err(|why| format!("zookeeper.connect={connect}: {}: {why}", tree::CLUSTER_ID))?;
                 return Ok((client, id));
             }
-            Ok(Err(error @ (Error::NoAuth | Error::AuthFailed | Error::BadArguments(_)))) => {
+            Ok(Err(error @ (Error::NoAuth | Error::AuthFailed | Error::InvalidAcl))) => {
+                return Err(format!(
+                    "zookeeper.connect={connect}: {error}. Compare the Client section of the JAAS file in KAFKA_OPTS with ZooKeeper's users."
+                ));
+            }
+            Ok(Err(error @ Error::BadArguments(_))) => {
                 return Err(format!("zookeeper.connect={connect}: {error}"));
             }
             // The servers may have lost their leader or be busy, so retry.
@@ -175,11 +183,12 @@ pub(crate) async fn generate_id(client: &Client, reserved: i32) -> Result<NodeId
 }
 
 /// Opens a session, and creates the znodes that every cluster has.
-async fn open(config: &ZooKeeper) -> Result<Client, Error> {
+async fn open(access: &Access) -> Result<Client, Error> {
+    let config = &access.config;
     // Connect without the chroot path, which the first broker has to create.
     let (servers, root) = config.connect.split_at(config.connect.find('/').unwrap_or(config.connect.len()));
     let mut client = loop {
-        match connect(servers.to_owned(), config.session_timeout).await {
+        match connect(servers.to_owned(), access.connector()).await {
             Ok(client) => break client,
             Err(Error::NoHosts | Error::Timeout | Error::ConnectionLoss | Error::SessionExpired) => {
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -188,19 +197,19 @@ async fn open(config: &ZooKeeper) -> Result<Client, Error> {
         }
     };
     if root.len() > 1 {
-        client.mkdir(root, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await?;
+        client.mkdir(root, &CreateMode::Persistent.with_acls(acls(access.sets_acls, "/"))).await?;
         client =
             client.chroot(root.to_owned()).map_err(|_| Error::BadArguments(&"the chroot path is invalid"))?;
     }
     for path in tree::PERSISTENT {
-        create(&client, path, &[]).await?;
+        create(&client, access, path, &[]).await?;
     }
     Ok(client)
 }
 
 /// Opens a session on a dedicated thread, since the runtime that connects also keeps the session alive. A
 /// busy broker, for example one creating ten thousand logs, must still send heartbeats.
-async fn connect(servers: String, session_timeout: Duration) -> Result<Client, Error> {
+async fn connect(servers: String, connector: Connector) -> Result<Client, Error> {
     static SESSIONS: OnceLock<Option<Runtime>> = OnceLock::new();
     let sessions = SESSIONS.get_or_init(|| {
         let threads = tokio::runtime::Builder::new_multi_thread()
@@ -210,10 +219,7 @@ async fn connect(servers: String, session_timeout: Duration) -> Result<Client, E
             .build();
         threads.inspect_err(|error| tracing::warn!("cannot start the ZooKeeper session thread: {error}")).ok()
     });
-    let connecting = async move {
-        let connector = Client::connector().with_session_timeout(session_timeout);
-        connector.connect(&servers).await
-    };
+    let connecting = async move { connector.connect(&servers).await };
     match sessions {
         Some(sessions) => sessions.spawn(connecting).await.unwrap_or(Err(Error::ConnectionLoss)),
         None => connecting.await,
@@ -221,8 +227,8 @@ async fn connect(servers: String, session_timeout: Duration) -> Result<Client, E
 }
 
 /// Creates a persistent znode unless it exists. Returns whether it was created.
-async fn create(client: &Client, path: &str, data: &[u8]) -> Result<bool, Error> {
-    match client.create(path, data, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await {
+async fn create(client: &Client, access: &Access, path: &str, data: &[u8]) -> Result<bool, Error> {
+    match client.create(path, data, &CreateMode::Persistent.with_acls(acls(access.sets_acls, path))).await {
         Ok(_) => Ok(true),
         Err(Error::NodeExists) => Ok(false),
         Err(error) => Err(error),
@@ -230,15 +236,15 @@ async fn create(client: &Client, path: &str, data: &[u8]) -> Result<bool, Error>
 }
 
 /// Reads the cluster id znode, creating it with `new` if it does not exist.
-async fn cluster_id(client: &Client, new: &str) -> Result<Vec<u8>, Error> {
-    create(client, "/cluster", &[]).await?;
+async fn cluster_id(client: &Client, access: &Access, new: &str) -> Result<Vec<u8>, Error> {
+    create(client, access, "/cluster", &[]).await?;
     loop {
         match client.get_data(tree::CLUSTER_ID).await {
             Ok((data, _)) => return Ok(data),
             Err(Error::NoNode) => {}
             Err(error) => return Err(error),
         }
-        create(client, tree::CLUSTER_ID, &tree::encode_cluster_id(new)).await?;
+        create(client, access, tree::CLUSTER_ID, &tree::encode_cluster_id(new)).await?;
     }
 }
 

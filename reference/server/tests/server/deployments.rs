@@ -50,7 +50,7 @@ fn security_that_is_asked_for_is_never_ignored() {
         (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "other authorizers are not supported"),
         (format!("{NODE}\u{feff}authorizer.class.name=Any"), "other authorizers are not supported"),
         (format!("{on_zookeeper}zookeeper.ssl.client.enable=true"), "TLS to ZooKeeper"),
-        (format!("{on_zookeeper}zookeeper.set.acl=true"), "SASL to ZooKeeper"),
+        (format!("{on_zookeeper}zookeeper.set.acl=yes"), "true or false"),
         (format!("{on_zookeeper}{authorizer}"), "not supported on ZooKeeper"),
         (format!("{NODE}{authorizer}super.users=User:a;b"), "TYPE:NAME"),
         (format!("{NODE}{authorizer}allow.everyone.if.no.acl.found=yes"), "true or false"),
