@@ -8,7 +8,7 @@ inputs:
     description: The target of conformance, such as exec:./adapter or kafka:127.0.0.1:9092
     default: ""
   args:
-    description: More arguments, such as "kraft --time 10m". Quotes group words; nothing is expanded
+    description: More arguments, such as "--quick" for a check that takes seconds, or "kraft --time 10m". Quotes group words; nothing is expanded
     default: ""
   junit:
     description: Where to write the JUnit XML

@@ -95,6 +95,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
 fn qualify(report: &Report, planned: &[Box<dyn Planned>], sinks: &Sinks) -> Result<(), Failure> {
     let holding = planned.iter().filter(|_| report.verdict() == Verdict::Holds);
     let mut violations: Vec<&String> = holding.flat_map(|search| search.known_violations()).collect();
+    violations.sort();
     violations.dedup();
     for violation in violations {
         let note = format!("this does not show that the change is safe: {violation}");
@@ -168,6 +169,11 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
         }
     }
     let request = request(arguments)?;
+    if let Some((name, value)) = request.bounds.first().filter(|_| arguments.quick) {
+        return Err(Failure::usage(format!(
+            "--{name} {value}: --quick has fixed bounds; omit one of the two"
+        )));
+    }
     let mut models = models(arguments)?;
     if let (None, Switch::Flaw(id)) = (&arguments.model, &request.switch) {
         models.retain(|model| searching::has_flaw(*model, id));
@@ -179,9 +185,11 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
     }
     let mut planned = Vec::new();
     for model in models {
-        planned.extend(
-            resume::at_default_bounds(model, &request, arguments).map_or_else(|| model.plan(&request), Ok)?,
-        );
+        planned.extend(if arguments.quick {
+            model.plan_quick(&request.switch, request.searches)?
+        } else {
+            resume::at_default_bounds(model, &request, arguments).map_or_else(|| model.plan(&request), Ok)?
+        });
     }
     Ok(planned)
 }

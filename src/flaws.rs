@@ -1,5 +1,7 @@
 //! `highwater flaws`: the catalogue of flaws, and the kill matrix of the models.
 
+mod quick;
+
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -20,6 +22,9 @@ pub(crate) fn run(arguments: &FlawsArguments) -> Result<Exit, Failure> {
         Some(name) => vec![specifications::find_model(name)?],
         None => catalogue().to_vec(),
     };
+    if arguments.quick {
+        return quick::check(&entries, &searching::options(&arguments.resources)?, json.as_ref());
+    }
     if arguments.check {
         return check(&entries, arguments, json.as_ref());
     }

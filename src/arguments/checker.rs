@@ -14,6 +14,7 @@ use super::bounds::BoundArguments;
 pub(super) const CHECK_EXAMPLES: &str = "\
 Examples:
   highwater check                                 every model at its default bounds
+  highwater check --quick                         small bounds, for every commit
   highwater check kraft --flaw A01                Raft's Figure 8, shortest form
   highwater check kraft --flaw A01 --svg f.svg    the same as a picture
   highwater check kraft --flaw A01 --scenario f.scenario   for `replay`, on any system
@@ -40,6 +41,9 @@ pub(crate) struct CheckArguments {
     /// Use large bounds; takes minutes and gigabytes
     #[arg(long)]
     pub(crate) deep: bool,
+    /// Use several small, fixed bounds; takes seconds. `flaws --check --quick` shows which flaws they find
+    #[arg(long, conflicts_with_all = ["deep", "granularity", "from", "property", "scenario", "processes", "hosts", "checkpoint"])]
+    pub(crate) quick: bool,
     #[command(flatten)]
     pub(crate) resources: Resources,
     /// List every property and the search's statistics, even if it holds
@@ -163,6 +167,9 @@ pub(crate) struct FlawsArguments {
     /// Check that each flaw violates its properties, and that each harmless change violates none
     #[arg(long, visible_alias = "kill-matrix")]
     pub(crate) check: bool,
+    /// With --check: show which flaws `check --quick` finds instead
+    #[arg(long, requires = "check")]
+    pub(crate) quick: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,

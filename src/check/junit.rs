@@ -2,7 +2,7 @@
 
 use highwater_model::family::{Execution, Report};
 use highwater_model::trace::junit;
-use quick_junit::{NonSuccessKind, Report as Document, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, Property, Report as Document, TestCase, TestCaseStatus, TestSuite};
 
 use super::terminal::cut_reason;
 use crate::output::Failure;
@@ -19,11 +19,18 @@ pub(super) fn render(
         let reason = run.cut.map_or("the search ended before deciding it", cut_reason);
         // CI servers merge test cases that have the same names.
         let mut run = run.clone();
-        if report.runs[..index].iter().any(|first| first.model == run.model && first.search == run.search) {
-            run.search.push_str("-2");
+        let earlier = report.runs[..index]
+            .iter()
+            .filter(|other| other.model == run.model && other.search == run.search)
+            .count();
+        if earlier > 0 {
+            run.search = format!("{}-{}", run.search, earlier + 1);
         }
         let story = executions[index].as_ref().map(|execution| (&execution.story, &execution.explanation));
-        document.add_test_suite(junit::suite_explained(&run, reason, story.as_slice()));
+        let mut suite = junit::suite_explained(&run, reason, story.as_slice());
+        suite.add_property(Property::new("granularity", &run.grain));
+        suite.add_properties(run.bounds.iter().map(|(name, value)| Property::new(name, value.to_string())));
+        document.add_test_suite(suite);
     }
     if report.runs.len() < planned {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);

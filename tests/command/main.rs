@@ -15,6 +15,7 @@ mod flags;
 mod formats;
 mod init;
 mod launch;
+mod quick;
 mod reports;
 mod rules;
 mod search;

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::matrix::{self, ControlReport, FlawReport};
 use super::request::{Request, Resolved, RunScale, Searches, Switch, Usage, find_named, resolve};
 use super::stepper::{Stepper, StepperOf};
-use super::{Family, PropertyReport, RunReport, Scale};
+use super::{Family, PropertyReport, RunReport, Scale, quick};
 use crate::check::{
     self, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, SearchParameters,
     Setting, SpecProperty, Stop, Verdict,
@@ -24,6 +24,10 @@ pub trait Entry: Sync {
     fn card(&self) -> Card;
     /// Plans the searches for a request. All errors in the request are reported here, before any search runs.
     fn plan(&self, request: &Request) -> Result<Vec<Box<dyn Planned>>, Usage>;
+    /// Plans the searches of `check --quick`. The switch changes the rules, but not the bounds or the properties.
+    fn plan_quick(&self, _switch: &Switch, _searches: Searches) -> Result<Vec<Box<dyn Planned>>, Usage> {
+        Err(Usage(format!("--quick: {} has no quick bounds; omit the flag", self.name())))
+    }
     /// Serves Stateright's Explorer. Does not return while it is serving.
     fn explore(&self, request: &Request, address: SocketAddr) -> Result<(), Usage>;
     /// The requested model, to step by hand. It has the bounds of the safety search, unless only liveness is requested.
@@ -221,6 +225,35 @@ impl<F: Compiled<Rules: Send + Sync>> Entry for Of<F> {
         }
         if let Some(second) = self.second_search.and_then(|second| second.after(request)) {
             planned.extend(self.plan(&second)?);
+        }
+        Ok(planned)
+    }
+
+    fn plan_quick(&self, switch: &Switch, searches: Searches) -> Result<Vec<Box<dyn Planned>>, Usage> {
+        let request = Request { switch: switch.clone(), searches, ..Request::default() };
+        let Resolved { rules, switched, .. } = resolve::<F>(&request)?;
+        let wanted = wanted_searches::<F>(&request, None)?;
+        let known_violations = known_violations::<F>(switch)?;
+        let mut planned: Vec<Box<dyn Planned>> = Vec::new();
+        for fixed in quick::requests::<F>() {
+            let Resolved { granularity, safety, liveness, .. } = resolve::<F>(&fixed)?;
+            let (kind, bounds) = match fixed.searches {
+                Searches::Liveness => (SearchKind::Liveness, liveness),
+                Searches::Safety | Searches::Both => (SearchKind::Safety, safety),
+            };
+            if wanted.contains(&kind) {
+                F::admit(&bounds, &rules).map_err(Usage)?;
+                planned.push(Box::new(Run {
+                    model: F::new(bounds, rules),
+                    kind,
+                    granularity,
+                    switched: switched.clone(),
+                    goal: None,
+                    owes_witnesses: false,
+                    command: format!("{} --quick", command_line::<F>(&request)),
+                    known_violations: known_violations.clone(),
+                }));
+            }
         }
         Ok(planned)
     }

@@ -15,6 +15,7 @@ mod entry;
 mod execution;
 mod explorer;
 mod matrix;
+mod quick;
 pub(crate) mod replay;
 mod request;
 pub mod stepper;
