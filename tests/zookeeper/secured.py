@@ -26,6 +26,9 @@ SECTIONS = {
     "Wrong": f'username="ann" password="{SECRET}x"',
     **{name: f'username="{name.lower()}" password="{SECRET}"' for name in ("Ann", "Root", "Super", "Unknown")},
 }
+LOGBACK = """<configuration>
+<appender name="a" class="ch.qos.logback.core.ConsoleAppender"><encoder><pattern>%m%n</pattern></encoder></appender>
+<root level="WARN"><appender-ref ref="a"/></root></configuration>"""
 CAUSES = ("a wrong password", "an unknown user", "not signed by", "no certificates", "plaintext to a port", "TLS to a plaintext port")
 
 
@@ -68,7 +71,8 @@ def mixed(work: Path, lib: str, highwater: str, jaas: str, enforces: bool) -> No
         "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n"
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n"
     )
-    java = [*QUICK_JAVA, jaas, "-Dzookeeper.fips-mode=false"]
+    (work / "logback.xml").write_text(LOGBACK)
+    java = [*QUICK_JAVA, jaas, "-Dzookeeper.fips-mode=false", f"-Dlogback.configurationFile={work}/logback.xml"]
     command = ["env", f"SERVER_JVMFLAGS={jaas}", highwater, "coordination"]
     (work / "client.properties").write_text(f"zookeeper.client.secure=true\n{stores(work, 'zookeeper.ssl.')}")
     with Ensemble(work / kinds[1], kinds, command, lib, 5000, settings, java) as ensemble:

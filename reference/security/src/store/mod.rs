@@ -64,12 +64,14 @@ impl Store {
                 key.ok_or("its key cannot be decrypted: check ssl.key.password")?.0
             }
         };
-        let key = PrivateKeyDer::try_from(key).ok().and_then(|key| any_supported_type(&key).ok());
+        let all = self.trusted.iter().chain(&self.issuers).map(|der| Some((Certificate::parse(der)?, der)));
+        let mut all: Vec<_> = all.collect::<Option<_>>().ok_or(DAMAGED)?;
+        let completed = all.iter().filter_map(|(each, _)| with_public_key(&key, each));
+        let mut forms = PrivateKeyDer::try_from(key.clone()).into_iter().chain(completed);
+        let key = forms.find_map(|key| any_supported_type(&key).ok());
         let key =
             key.ok_or("its key is not RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519")?;
         let public = key.public_key().ok_or(DAMAGED)?.to_vec();
-        let all = self.trusted.iter().chain(&self.issuers).map(|der| Some((Certificate::parse(der)?, der)));
-        let mut all: Vec<_> = all.collect::<Option<_>>().ok_or(DAMAGED)?;
         let mut next = all.iter().position(|(each, _)| each.public_key.0 == public);
         let mut chain = Vec::new();
         while let Some((last, der)) = next.map(|index| all.remove(index)) {
@@ -82,6 +84,20 @@ impl Store {
         }
         Ok(CertifiedKey::new(chain, key))
     }
+}
+
+/// An EC key (RFC 5915) with a certificate's public key. keytool leaves that out, but ring needs it, and checks that it fits.
+fn with_public_key(pkcs8: &[u8], certificate: &Certificate) -> Option<PrivateKeyDer<'static>> {
+    let [version, private] = Der(Der(pkcs8.to_vec()).item(2)?.bytes()?).first()?;
+    let public = certificate.public_key.item(1)?;
+    let key = yasna::construct_der(|writer| {
+        writer.write_sequence(|fields| {
+            fields.next().write_der(&version.0);
+            fields.next().write_der(&private.0);
+            fields.next().write_tagged(yasna::Tag::context(1), |field| field.write_der(&public.0));
+        })
+    });
+    Some(PrivateKeyDer::Sec1(key.into()))
 }
 
 /// The key store's identity, if the settings have a key store.
