@@ -86,7 +86,7 @@ def mixed(work: Path, lib: str, highwater: str, jaas: str, enforces: bool) -> No
         lines = run(*java, "-cp", f"{lib}/*:{work}", "Secured", work, *ports).splitlines()
         first, second = ([line.partition(": ")[2] for line in lines if line.startswith(f"server {server}: ")] for server in secure)
         print(f"{kinds[1]} leads, SASL required: {enforces}", *first, sep="\n  ", flush=True)
-        assert first == second, [pair for pair in zip(first, second) if pair[0] != pair[1]]
+        assert first == second, [pair for pair in zip(first, second, strict=True) if pair[0] != pair[1]]
         assert {"login Ann -> 300000", "login Bob -> NOAUTH"} <= set(first)
         for port in secure.values():
             shell = [highwater, "zk", "-server", f"127.0.0.1:{port}", "-timeout", "60000", "-client-configuration", f"{work}/client.properties", "whoami"]
