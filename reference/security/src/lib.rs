@@ -14,6 +14,7 @@
 
 mod der;
 mod ends;
+mod kubernetes;
 pub mod sasl;
 mod settings;
 mod store;
@@ -21,9 +22,11 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod web;
 pub mod zookeeper;
 
 pub use ends::{Acceptor, Connector};
+pub use kubernetes::KubernetesResource;
 pub use settings::Settings;
 pub use stream::{Channel, OwnedReadHalf, OwnedWriteHalf, ReadHalf, Stream, WriteHalf};
 pub use tls::{Authority, looks_like_tls};

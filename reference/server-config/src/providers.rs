@@ -1,11 +1,14 @@
 //! Configuration providers (KIP-297, KIP-887, KIP-993): `${NAME:KEY}` and `${NAME:PATH:KEY}` in a value stand for an
 //! environment variable, a property of another file, or the content of a file in a directory.
 //!
-//! Kafka's three built-in classes are implemented. Any other class may be declared, and is an error only when it is used.
+//! Kafka's three built-in classes are implemented, and Strimzi's for Kubernetes Secrets and ConfigMaps.
+//! Any other class may be declared, and is an error only when it is used.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
+use highwater_security::KubernetesResource;
 use highwater_settings::{FILE_SIZE_MAX, Place, properties};
 use regex_lite::Regex;
 
@@ -14,11 +17,16 @@ use super::table::elements;
 const NAMES: &str = "config.providers";
 const PREFIX: &str = "config.providers.";
 
+/// The values of a Kubernetes resource, or why it cannot be read.
+type Fetched = Result<BTreeMap<String, Vec<u8>>, String>;
+
 /// The providers that a file declares.
 pub(super) struct Providers {
     names: String,
     /// `NAME.class` and `NAME.param.…`.
     settings: BTreeMap<String, String>,
+    /// Each is fetched once, so that a key fits its certificate even while they are being renewed.
+    resources: RefCell<BTreeMap<(KubernetesResource, String), Fetched>>,
 }
 
 impl Providers {
@@ -29,7 +37,11 @@ impl Providers {
             .filter_map(|(key, (_, value))| Some((key.strip_prefix(PREFIX)?.to_owned(), value.clone())));
         let settings = own.collect();
         lines.retain(|key, _| !key.starts_with(PREFIX));
-        Self { names: lines.get(NAMES).map(|(_, names)| names.clone()).unwrap_or_default(), settings }
+        Self {
+            names: lines.get(NAMES).map(|(_, names)| names.clone()).unwrap_or_default(),
+            settings,
+            resources: RefCell::default(),
+        }
     }
 
     /// Replaces the references in a value. As in Kafka, one that names no declared provider stays as it is.
@@ -69,8 +81,36 @@ impl Providers {
                 last.map(|property| property.value)
                     .ok_or_else(|| format!("the file has no valid property {key}"))
             }
-            _ => Err(format!("{class} is not one of Kafka's providers for variables, files and directories")),
+            "io.strimzi.kafka.KubernetesSecretConfigProvider" => {
+                self.resource(name, KubernetesResource::Secret, path, key)
+            }
+            "io.strimzi.kafka.KubernetesConfigMapConfigProvider" => {
+                self.resource(name, KubernetesResource::ConfigMap, path, key)
+            }
+            _ => Err(format!(
+                "{class} is not one of the providers for variables, files, directories and Kubernetes"
+            )),
         }
+    }
+
+    /// Joins the values whose keys match a glob.
+    fn resource(
+        &self,
+        name: &str,
+        kind: KubernetesResource,
+        path: &str,
+        glob: &str,
+    ) -> Result<String, String> {
+        let mut resources = self.resources.borrow_mut();
+        let fetched = resources.entry((kind, path.to_owned()));
+        let values =
+            fetched.or_insert_with(|| kind.read(path, &|variable| std::env::var(variable).ok())).as_ref()?;
+        let matching = values.iter().filter(|(key, _)| fast_glob::glob_match(glob, key));
+        let texts: Vec<_> = matching.map(|(_, value)| String::from_utf8_lossy(value)).collect();
+        if texts.is_empty() {
+            return Err(format!("the {kind:?} has only the keys {:?}", Vec::from_iter(values.keys())));
+        }
+        Ok(texts.join(self.setting(name, "param.separator").unwrap_or("\n")))
     }
 
     fn variable(&self, name: &str, key: &str) -> Result<String, String> {
@@ -92,5 +132,26 @@ impl Providers {
             }
         }
         highwater_text::read(path, FILE_SIZE_MAX).map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn glob_joins_the_values_of_a_secret() {
+        let values =
+            ["ca.crt", "ca.p12", "old.crt"].map(|key| (key.to_owned(), key.to_uppercase().into_bytes()));
+        let providers = Providers {
+            names: "s".to_owned(),
+            settings: [("s.class".to_owned(), "io.strimzi.kafka.KubernetesSecretConfigProvider".to_owned())]
+                .into(),
+            resources: RefCell::new(
+                [((KubernetesResource::Secret, "a/b".to_owned()), Ok(values.into()))].into(),
+            ),
+        };
+        assert_eq!(providers.resolve("${s:a/b:*.crt}").unwrap(), "CA.CRT\nOLD.CRT");
+        assert!(providers.resolve("${s:a/b:ca}").unwrap_err().contains(r#"only the keys ["ca.crt", "#));
     }
 }

@@ -1,16 +1,12 @@
 //! A `file:`, `http:` or `https:` address from the settings. Errors name its key, since an address may hold a password.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
 use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
-use crate::{Settings, store};
+use crate::{Settings, store, web};
 
 const BYTES_MAX: u64 = 1 << 20;
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Endpoint {
     key: &'static str,
@@ -40,16 +36,7 @@ impl Endpoint {
         {
             return Err(format!("sasl.jaas.config: the option ssl.{name} is not supported"));
         }
-        let trusted: Vec<_> = trusted.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(crate::tls::provider()))
-            .root_certs(RootCerts::new_with_certs(&trusted));
-        let agent = Agent::config_builder()
-            .tls_config(tls.build())
-            .timeout_global(Some(TIMEOUT))
-            .max_redirects(0)
-            .proxy(None);
-        Ok(Self { key, place: Place::Web(url.to_owned(), agent.build().new_agent()) })
+        Ok(Self { key, place: Place::Web(url.to_owned(), web::agent(&trusted)) })
     }
 
     pub(super) fn is_file(&self) -> bool {
@@ -77,12 +64,6 @@ impl Endpoint {
                 .content_type("application/x-www-form-urlencoded")
                 .send(form),
         };
-        let text = response.and_then(|mut response| match response.status() {
-            status if status.is_success() => {
-                response.body_mut().with_config().limit(BYTES_MAX).read_to_string()
-            }
-            status => Err(ureq::Error::StatusCode(status.as_u16())),
-        });
-        text.map_err(|error| self.blame(&error))
+        response.and_then(|response| web::text(response, BYTES_MAX)).map_err(|error| self.blame(&error))
     }
 }
