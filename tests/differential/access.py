@@ -72,6 +72,7 @@ def sequences(layout: Layout, versions: Versions, seed: int) -> Iterator[tuple[s
     generator = Generator(layout, versions, seed)
     yield "quotas", [generator.request(api) for api in ["AlterClientQuotas", "DescribeClientQuotas"] * 100]
     yield "credentials", [generator.request(api) for api in ["AlterUserScramCredentials", "DescribeUserScramCredentials"] * 50]
+    yield "directories", [*generator.first_topics(), *(generator.request("AlterReplicaLogDirs") for _ in range(40))]
     strangers = [host for host, profile in HOSTS.items() if not profile or acl(DENY, CLUSTER, CLUSTER_ACTION) in profile]
     oldest = {"Fetch": 12, "AlterPartition": 2}
     of_servers = [Operation(api, oldest.get(api, 0), node="controller") for api in BETWEEN_SERVERS["controller"]]

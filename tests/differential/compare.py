@@ -10,7 +10,7 @@ from protocol import Message
 
 # The protocol gives no order to topics, partitions, groups or settings, so list elements are matched by the first of these fields they have.
 IDENTITY = ["Name", "Topic", "TopicId", "ResourceName", "GroupId", "Key", "Index", "Partition", "PartitionIndex", "PartitionId", "NodeId", "BrokerId", "ReplicaId", "ApiKey"]
-IDENTITY += ["TransactionalId", "MemberId", "User", "Mechanism"]
+IDENTITY += ["TransactionalId", "MemberId", "User", "Mechanism", "TopicName"]
 ORDERED = {"Records", "Log", "Entries", "Synonyms", "ReplicaNodes"}
 ABSENT = "<absent>"
 

@@ -374,6 +374,8 @@ class Driver(Settler):
             return self.began_ms - RECENT_AGE_MS + int(value.removeprefix("recent+"))
         if name == "VoterDirectoryId":
             return bytes([value] * 16)
+        if name == "Path":
+            return f"{self.cluster.home}{value}"
         if name == "Port":
             return self.cluster.ports[self.layout.controllers[0], CONTROLLER]
         if name == "ClusterId" and value == CURRENT:

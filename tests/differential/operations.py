@@ -94,6 +94,8 @@ class Generator:
             }),
             "SyncGroup": (2, lambda: {**self.member(), "ProtocolType": self.mostly("consumer", None, "connect"), "ProtocolName": self.mostly("range", None, "x")}),
             "DescribeLogDirs": (2, lambda: {"Topics": self.pick(None, self.partition_lists())}),
+            # A broker's only directory is named after its id, so nothing moves.
+            "AlterReplicaLogDirs": (0, lambda: {"Dirs": self.some(lambda: {"Path": self.mostly("/1", "/2", "/1/", ""), "Topics": self.partition_lists()})}),
             "ElectLeaders": (4, lambda: {"ElectionType": self.mostly(0, 1, 1, 2), "TopicPartitions": self.mostly(self.partition_lists(), None), **TIMEOUT}),
             "ListPartitionReassignments": (1, lambda: {"Topics": self.pick(None, self.indexes()), **TIMEOUT}),
             "DescribeQuorum": (1, self.describe_quorum),

@@ -66,6 +66,14 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// The message without the advice to restart, for a failure that does not stop the node.
+    pub fn without_advice(&self) -> String {
+        match self {
+            Self::Io { file, doing, error } => format!("{file}: could not {doing}: {error}"),
+            error => error.to_string(),
+        }
+    }
+
     pub(crate) fn io(file: &str, doing: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |error| Self::Io { file: file.to_owned(), doing, error: Arc::new(error) }
     }

@@ -82,8 +82,8 @@ pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name,
 pub use error::{Damage, LogError, advice};
 pub use join::{MainDirectory, join_directories, join_log_directories};
 pub use log::{
-    CompactionStep, Cut, Flushed, Flusher, Log, LogRead, ReadLimits, ReadState, Recovery, TimestampOffset,
-    Truncation,
+    CompactionStep, CopyStep, Cut, Flushed, Flusher, FutureLog, Log, LogFiles, LogRead, ReadLimits,
+    ReadState, Recovery, Replacement, TimestampOffset, Truncation,
 };
 pub use producers::LogProducers;
 pub use range::{FileRange, Records};

@@ -69,6 +69,10 @@ impl<D: Disk> Source for SegmentFile<D> {
 }
 
 impl Sending {
+    pub(crate) fn truncations(&self) -> u64 {
+        *self.truncations.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Invalidates all ranges of the file. Call it before truncating.
     pub(crate) fn invalidate(&self) {
         *self.truncations.write().unwrap_or_else(PoisonError::into_inner) += 1;
@@ -198,7 +202,7 @@ impl<D: Disk> Segment<D> {
             }
         };
         let remaining = (scan.position() - position) as usize;
-        let truncations = *log.sending.truncations.read().unwrap_or_else(PoisonError::into_inner);
+        let truncations = log.sending.truncations();
         let range = FileRange { file: log.clone(), truncations, position, remaining, end, access };
         Ok((remaining >= FileRange::MIN && scan.position() <= bound).then_some(range))
     }

@@ -16,6 +16,7 @@ use highwater_log::{Compaction, Compression, LogError};
 
 use crate::config::NodeConfig;
 use crate::message::TopicPartition;
+use crate::moves::MovePhase;
 use crate::node::Node;
 use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
@@ -145,9 +146,11 @@ impl<D: Disk> Node<D> {
 
 impl<D: Disk> Replica<D> {
     /// Its current compaction settings. `None` for a replica without a role, which has not caught up with the
-    /// metadata and may have stale settings.
+    /// metadata and may have stale settings, and for one that is being moved.
     fn compaction(&self) -> Option<Compaction> {
-        self.settings.compaction.filter(|_| self.core.role() != Role::Unassigned)
+        self.settings
+            .compaction
+            .filter(|_| self.core.role() != Role::Unassigned && self.move_phase == MovePhase::Idle)
     }
 
     /// Reports a failed pass (`compaction/crash/3`). It is fatal only if the log has become unusable.
@@ -155,11 +158,7 @@ impl<D: Disk> Replica<D> {
         let name = self.log.directory().to_owned();
         self.log.cancel_compaction().map_err(|_| Fatal::new(format!("compacting {name}"), error))?;
         self.cleaner_paused = Some(ports.now + RETRY);
-        let cause = match error {
-            // Omit the advice to restart.
-            LogError::Io { file, doing, error } => format!("{file}: could not {doing}: {error}"),
-            error => error.to_string(),
-        };
+        let cause = error.without_advice();
         ports.report(format!(
             "{name}: compaction failed, lost nothing, and is tried again in a minute: {cause}"
         ));

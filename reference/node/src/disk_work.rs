@@ -4,7 +4,7 @@
 //! | while this is queued | this waits |
 //! |---|---|
 //! | the election state, or a truncation of the metadata log | the quorum's requests and responses |
-//! | the creation or truncation of a replica | records produced to it, and its next fetch from the leader |
+//! | the creation, truncation or move of a replica | records produced to it, and its next fetch from the leader |
 //! | more than about ten rolls of a log | the same |
 //! | a flush | the core that asked for it |
 //! | the checkpoint of a log start | the answer to DeleteRecords, and a follower's report of its start |
@@ -134,7 +134,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn resume(&mut self, directory: &str) -> Result<(), Fatal> {
+    pub(crate) fn resume(&mut self, directory: &str) -> Result<(), Fatal> {
         let disk = self.directory.disk().clone();
         disk.check()?;
         if disk.has_flushed(directory)

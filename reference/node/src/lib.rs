@@ -78,8 +78,7 @@
 //!
 //! # Not implemented
 //! - Authentication, quotas, client fetch sessions (KIP-227) and the coordinators are left to the server.
-//! - Moving replicas between log directories, and surviving the failure of one (KIP-113, 858); tiered storage
-//!   (KIP-405).
+//! - Surviving the failure of a log directory (KIP-858); tiered storage (KIP-405).
 //! - `settings` lists the topic configs that have no effect.
 //! - A limit on the producers waiting for one partition's ISR. Each is bounded only by its own timeout.
 
@@ -100,6 +99,7 @@ mod lead;
 mod lifecycle;
 pub mod message;
 mod metadata;
+mod moves;
 mod node;
 mod offsets;
 mod open;
@@ -136,6 +136,7 @@ pub use config::{NodeConfig, Roles};
 pub use highwater_log::shared::LogReader;
 pub use highwater_log::{Flushed, Flusher};
 pub use highwater_quorum::log::{KRAFT_VERSION, QuorumReplica, voter};
+pub use moves::MovePhase;
 pub use node::{Node, OpenError, Rules};
 pub use ranges::FetchRanges;
 pub use settings::{ConfigSource, ConfigValue, TopicConfigEntry, config_type};

@@ -12,6 +12,7 @@ use crate::deletes::FollowerStarts;
 use crate::fetcher::{FetchOrder, Fetchers, SentFetch};
 use crate::follow::Diverged;
 use crate::message::{LogId, TopicPartition};
+use crate::moves::MovePhase;
 use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
 use crate::settings::TopicSettings;
@@ -47,6 +48,7 @@ pub(crate) struct Replica<D: Disk> {
     pub(crate) cleaner_paused: Option<Instant>,
     /// Whether its log took no more records as of the last drain, because of what the disk has queued.
     pub(crate) waits_for_disk: bool,
+    pub(crate) move_phase: MovePhase,
     /// Whether it has declined fetched records since it began to wait.
     has_declined: bool,
     /// A leader's response that waits for the reads of its truncation.
@@ -105,6 +107,7 @@ impl<D: Disk> Replica<D> {
         Self {
             topic,
             waits_for_disk: false,
+            move_phase: MovePhase::Idle,
             has_declined: false,
             diverged: None,
             truncation: None,
@@ -187,6 +190,7 @@ impl<D: Disk> Replica<D> {
     fn await_disk(&mut self, id: TopicPartition, fetchers: &mut Fetchers, ports: &mut Ports) {
         let could_fetch = self.may_fetch();
         self.waits_for_disk = matches!(self.log.backlog(), Backlog::Held | Backlog::Full);
+        self.waits_for_disk |= self.move_phase == MovePhase::Finishing;
         self.has_declined &= self.waits_for_disk;
         if self.waits_for_disk {
             ports.awaiting.replicas.insert(self.log.directory().to_owned(), id);

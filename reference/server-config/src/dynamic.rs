@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     /// The settings that the node or the server looks up in the metadata, besides the defaults of topics.
-    const APPLIED: [&str; 11] = [
+    const APPLIED: [&str; 12] = [
         "group.consumer.assignment.interval.ms",
         "log.cleaner.backoff.ms",
         "log.cleaner.dedupe.buffer.size",
@@ -143,6 +143,7 @@ mod tests {
         "transaction.partition.verification.enable",
         "follower.replication.throttled.rate",
         "leader.replication.throttled.rate",
+        "replica.alter.log.dirs.io.max.bytes.per.second",
     ];
 
     #[test]

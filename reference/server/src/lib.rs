@@ -26,6 +26,7 @@
 //! | zookeeper | clusters without a quorum: the session, and the controller's updates |
 //! | (another crate) | an in-process coordination server, if configured: [`highwater_coordination`] |
 //! | translate | converts between the node's types and Kafka's messages |
+//! | moves | moves replicas between log directories |
 //! | reconfigure | applies broker settings that change at run time |
 //! | metrics | counters and gauges, named as in Kafka's exporters |
 //! | server | wires the parts together, and starts and stops them |
@@ -45,6 +46,7 @@ mod flaws;
 mod group;
 mod kept;
 mod metrics;
+mod moves;
 mod pattern;
 mod peer;
 mod principal;

@@ -1,6 +1,7 @@
 //! TLS and SASL for each listener, and for connections to other nodes.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use highwater_security::sasl::{SaslServer, Scram};
@@ -76,6 +77,16 @@ fn connector(
     settings.insert("sasl.mechanism".to_owned(), mechanism);
     Connector::new(&settings.into_iter().collect())
         .map_err(|why| why.replace("sasl.mechanism:", &format!("{key}:")))
+}
+
+/// Warns if other machines can read the metrics.
+pub(crate) fn warn_if_metrics_are_open(address: SocketAddr) {
+    if !address.ip().to_canonical().is_loopback() {
+        tracing::warn!(
+            %address,
+            "highwater.metrics.listener is open to the network without authentication: bind it to 127.0.0.1, or restrict it with a firewall"
+        );
+    }
 }
 
 /// Warns if other machines can use a listener without saying who they are.

@@ -24,6 +24,7 @@ use crate::config::ServerConfig;
 use crate::connection::{Gate, listen};
 use crate::controllers::Controllers;
 use crate::flaws::Flaws;
+use crate::moves::Moves;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::security::{self, Connectors};
@@ -208,6 +209,9 @@ impl Server {
         let _ = node.handle.call(move |node, _| node.set_producer_rules(flaws.producer)).await;
         let mut context = Context::new(node.handle.clone(), config.clone(), cluster_id);
         context.zookeeper = agent;
+        if config.roles.broker && config.directories().count() > 1 {
+            context.moves = Moves::start(node.handle.clone()).await.ok();
+        }
         let context = Arc::new(context);
         crate::transaction::start(context.clone(), flaws.transaction);
         if config.roles.controller {
@@ -227,6 +231,7 @@ impl Server {
         let metrics_address = match metrics {
             Some((socket, address)) => {
                 tracing::info!(%address, "metrics");
+                security::warn_if_metrics_are_open(address);
                 let (metrics, node) = (context.metrics.clone(), node.handle.clone());
                 highwater_net::spawn(metrics::serve(socket, metrics, node, gate.clone()));
                 Some(address)
@@ -335,6 +340,11 @@ impl Server {
             tracing::warn!("{} connections were not drained in time", self.gate.count());
             self.gate.cut();
         }
+        if let Some(moves) = &self.context.moves
+            && timeout(STOP_MAX, moves.ended()).await.is_err()
+        {
+            tracing::warn!("a move between log directories is still waiting for its disk");
+        }
         // Nothing is ever sent: the channel is closed when the last lane has ended.
         let _ = timeout(DRAIN_MAX, self.lanes.recv()).await;
         let hosted = match self.coordination {
@@ -353,6 +363,9 @@ impl Server {
         let _ = node_ended(&mut self.node, &self.context.config).await;
         self.gate.cut();
         self.gate.empty().await;
+        if let Some(moves) = &self.context.moves {
+            moves.ended().await;
+        }
         if let Some(coordination) = self.coordination {
             // The other servers take over its sessions, as after a crash.
             let _ = coordination.stop().await;

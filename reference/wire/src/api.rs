@@ -169,6 +169,7 @@ apis! {
     DeleteAcls(DeleteAclsRequest, DeleteAclsResponse),
     DescribeClientQuotas(DescribeClientQuotasRequest, DescribeClientQuotasResponse),
     AlterClientQuotas(AlterClientQuotasRequest, AlterClientQuotasResponse),
+    AlterReplicaLogDirs(AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse),
 }
 
 pub(crate) use with_frozen_apis;

@@ -10,6 +10,7 @@
 
 mod lock;
 mod page_cache;
+mod placement;
 mod read;
 mod real;
 mod simulated;
@@ -21,6 +22,7 @@ use std::fmt;
 use std::io;
 use std::os::fd::BorrowedFd;
 
+pub(crate) use placement::Destination;
 pub use queued::{DiskWork, QueuedDisk, QueuedFile};
 pub(crate) use read::Access;
 pub use read::{DiskRead, QueuedRead};
@@ -244,7 +246,7 @@ pub fn join(directory: &str, name: &str) -> String {
 }
 
 /// The longest file name, in bytes.
-const NAME_MAX: usize = 255;
+pub(crate) const NAME_MAX: usize = 255;
 
 /// Appends `suffix` to `path`. A name that would get too long is shortened at the front, because its end
 /// holds the partition index.

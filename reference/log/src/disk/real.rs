@@ -14,6 +14,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::lock::Lock;
 use super::page_cache::PageCache;
+use super::placement::Renames;
 use super::spread::Spread;
 use super::{Disk, File, SimulatedDisk, SimulatedFile, TEMPORARY, with_suffix};
 use crate::join::is_in_every_directory;
@@ -25,7 +26,7 @@ const REMOVED: &str = ".0-delete";
 #[derive(Debug, Clone)]
 pub struct RealDisk {
     /// Set if this is a node's log directories, joined.
-    spread: Option<Arc<Spread>>,
+    pub(super) spread: Option<Arc<Spread>>,
     root: Arc<Root>,
 }
 
@@ -40,6 +41,7 @@ struct Root {
     descriptors: AtomicU64,
     /// The directory lock, released when the last handle is dropped.
     _lock: Option<Lock>,
+    renames: Renames,
     /// Takes the place of the file system.
     simulated: Option<SimulatedDisk>,
 }
@@ -72,7 +74,7 @@ impl RealFile {
     fn with<T>(&self, act: impl FnOnce(&fs::File) -> io::Result<T>) -> io::Result<T> {
         match &self.descriptor {
             Descriptor::Uncounted(file) | Descriptor::Counted(file) => act(file),
-            Descriptor::Closed => act(&open(&self.path)?),
+            Descriptor::Closed => act(&self.root.renames.open(&self.path, open)?),
             Descriptor::Simulated(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
@@ -151,18 +153,19 @@ impl RealDisk {
     pub(crate) fn spanning(
         &self,
         others: &[Self],
+        ids: Vec<Option<Uuid>>,
         takes_partitions: bool,
         adopted: Vec<Uuid>,
     ) -> io::Result<Self> {
         let disks = std::iter::once(self).chain(others).cloned().collect();
         Ok(Self {
-            spread: Some(Arc::new(Spread::new(disks, takes_partitions, adopted)?)),
+            spread: Some(Arc::new(Spread::new(disks, ids, takes_partitions, adopted)?)),
             root: self.root.clone(),
         })
     }
 
     /// The individual directories.
-    fn parts(&self) -> &[Self] {
+    pub(crate) fn parts(&self) -> &[Self] {
         self.spread.as_ref().map_or(std::slice::from_ref(self), |spread| &spread.disks)
     }
 
@@ -171,7 +174,16 @@ impl RealDisk {
         if is_in_every_directory(path) { &self.parts()[1..] } else { &[] }
     }
 
-    fn at(&self, path: &str) -> PathBuf {
+    pub(super) fn renames(&self) -> &Renames {
+        &self.root.renames
+    }
+
+    /// Wraps an open file that is, or will be, at `path`.
+    pub(crate) fn file_at(&self, file: fs::File, path: PathBuf) -> RealFile {
+        RealFile::new(Descriptor::Uncounted(file), path, &self.root)
+    }
+
+    pub(crate) fn at(&self, path: &str) -> PathBuf {
         match &self.spread {
             _ if path.is_empty() => self.path().to_owned(),
             Some(spread) => spread.locate(path),
@@ -188,7 +200,7 @@ impl Disk for RealDisk {
             return disk.list(directory);
         }
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.at(directory))? {
+        for entry in self.renames().open(&self.at(directory), |path| fs::read_dir(path))? {
             // Our file names are ASCII, so a name that is not UTF-8 is not ours.
             if let Ok(name) = entry?.file_name().into_string() {
                 names.push(name);
@@ -216,7 +228,7 @@ impl Disk for RealDisk {
             return Ok(RealFile::new(Descriptor::Simulated(disk.open(path)?), PathBuf::new(), &self.root));
         }
         let path = self.at(path);
-        Ok(RealFile::new(Descriptor::Uncounted(open(&path)?), path, &self.root))
+        Ok(self.file_at(self.renames().open(&path, open)?, path))
     }
 
     fn create(&self, path: &str) -> io::Result<RealFile> {
@@ -232,7 +244,7 @@ impl Disk for RealDisk {
             }
             created => created?,
         };
-        Ok(RealFile::new(Descriptor::Uncounted(file), path, &self.root))
+        Ok(self.file_at(file, path))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -2,7 +2,7 @@
 //!
 //! A disk that ignores case cannot hold `a-0` beside `A-0`. The second goes into a subfolder, `.case.1`, under its own name.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::io;
 use std::path::PathBuf;
@@ -16,10 +16,19 @@ use crate::directory::{METADATA, STRAY, parse_name};
 /// The front of a subfolder's name. A number from 1 follows.
 const SUBFOLDER: &str = ".case.";
 
+/// The suffixes of a copy in another log directory (KIP-113), and of a folder that start-up removes.
+pub(crate) const FUTURE: &str = "-future";
+pub(crate) const DELETE: &str = "-delete";
+
+/// How many preferred directories are remembered. Clients may name partitions that never arrive.
+const PREFERRED_MAX: usize = 100_000;
+
 /// The directories of one node. The first is the main one, which holds everything that is not a partition.
 #[derive(Debug)]
 pub(super) struct Spread {
     pub(super) disks: Vec<RealDisk>,
+    /// The `directory.id` of each.
+    pub(super) ids: Vec<Option<Uuid>>,
     /// See [`Disk::adopted_directories`].
     pub(super) adopted: Vec<Uuid>,
     /// New partitions go to the disks from this index on.
@@ -34,19 +43,22 @@ pub(super) struct Spread {
 
 /// Where a folder is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-struct Place {
+pub(super) struct Place {
     disk: usize,
     /// 0 for the log directory itself.
     subfolder: u32,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Places {
     /// The places of partitions, and of the folders that they were renamed to.
     of: HashMap<String, Place>,
     /// How many partitions each disk holds.
     counts: Vec<usize>,
     subfolders: BTreeSet<Place>,
+    /// The disks that were asked for partitions that have no folder yet.
+    preferred: BTreeMap<String, usize>,
+    insertions: u64,
 }
 
 /// A folder in a log directory.
@@ -94,6 +106,13 @@ pub(crate) fn is_partition(path: &str) -> bool {
     path != METADATA && !path.contains('/') && parse_name(path).is_some()
 }
 
+/// The partition's name in `TOPIC-PARTITION.ID` followed by `suffix`.
+pub(crate) fn marked<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
+    let (partition, id) = name.strip_suffix(suffix)?.rsplit_once('.')?;
+    let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    (is_id && is_partition(partition)).then_some(partition)
+}
+
 /// Returns the folders of the first directory that lead to the others. A directory must not look like a
 /// partition of another, since it would be set aside as a stray.
 pub(crate) fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
@@ -117,6 +136,7 @@ pub(crate) fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
 impl Places {
     fn insert(&mut self, name: &str, place: Place) {
         self.remove(name);
+        self.insertions += 1;
         self.counts[place.disk] += usize::from(is_partition(name));
         self.subfolders.extend((place.subfolder > 0).then_some(place));
         self.of.insert(name.to_owned(), place);
@@ -133,12 +153,12 @@ impl Spread {
     /// No partition may be in two places.
     pub(super) fn new(
         disks: Vec<RealDisk>,
+        ids: Vec<Option<Uuid>>,
         main_takes_partitions: bool,
         adopted: Vec<Uuid>,
     ) -> io::Result<Self> {
         let nested = nested(&disks)?;
-        let mut places =
-            Places { of: HashMap::new(), counts: vec![0; disks.len()], subfolders: BTreeSet::new() };
+        let mut places = Places { counts: vec![0; disks.len()], ..Places::default() };
         for (index, disk) in disks.iter().enumerate() {
             for Folder { name, subfolder } in folders(disk)? {
                 if is_partition(&name) || name.ends_with(STRAY) {
@@ -148,6 +168,7 @@ impl Spread {
         }
         Ok(Self {
             disks,
+            ids,
             adopted,
             first_open: usize::from(!main_takes_partitions),
             nested,
@@ -160,7 +181,27 @@ impl Spread {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn path_at(&self, place: Place, path: &str) -> PathBuf {
+    pub(super) fn disk_of(&self, name: &str) -> Option<usize> {
+        self.places().of.get(name).map(|place| place.disk)
+    }
+
+    pub(super) fn placements(&self) -> u64 {
+        self.places().insertions
+    }
+
+    pub(super) fn prefer(&self, name: &str, disk: usize) {
+        let mut places = self.places();
+        if places.preferred.len() == PREFERRED_MAX {
+            places.preferred.pop_first();
+        }
+        places.preferred.insert(name.to_owned(), disk);
+    }
+
+    pub(super) fn moved(&self, name: &str, place: Place) {
+        self.places().insert(name, place);
+    }
+
+    pub(super) fn path_at(&self, place: Place, path: &str) -> PathBuf {
         self.disks[place.disk].path().join(within(place.subfolder, path))
     }
 
@@ -191,7 +232,7 @@ impl Spread {
     }
 
     /// The first place on a disk in which nothing answers to this name.
-    fn free_place(&self, disk: usize, name: &str) -> io::Result<Place> {
+    pub(super) fn free_place(&self, disk: usize, name: &str) -> io::Result<Place> {
         let mut place = Place { disk, subfolder: 0 };
         loop {
             match fs::symlink_metadata(self.path_at(place, name)) {
@@ -202,14 +243,15 @@ impl Spread {
         }
     }
 
-    /// Creates a directory. A new partition goes to the disk that has the fewest, as in Kafka.
+    /// Creates a directory. A new partition goes to its preferred disk, or else to the one that has the fewest, as in Kafka.
     pub(super) fn create_directory(&self, path: &str) -> io::Result<()> {
         if !is_partition(path) || self.places().of.contains_key(path) {
             return fs::create_dir_all(self.locate(path));
         }
         let _naming = self.naming.lock().unwrap_or_else(PoisonError::into_inner);
         let counts = self.places().counts.clone();
-        let disk = (self.first_open..self.disks.len()).min_by_key(|index| counts[*index]).unwrap_or(0);
+        let fewest = (self.first_open..self.disks.len()).min_by_key(|index| counts[*index]).unwrap_or(0);
+        let disk = self.places().preferred.remove(path).unwrap_or(fewest);
         let place = self.free_place(disk, path)?;
         fs::create_dir_all(self.path_at(place, path))?;
         self.places().insert(path, place);

@@ -20,9 +20,8 @@ const VERSION: &str = "version 1";
 pub struct LogDirectories {
     /// `member ID PATH`: directories that may hold its logs. The path is for messages.
     pub members: BTreeMap<Uuid, String>,
-    /// `adopted ID`: directories that came with replicas already in them, or that are or were the main one. The
-    /// controller may know replicas by this id (KIP-858), so the broker registers it. All other replicas count as being
-    /// in the main directory.
+    /// `adopted ID`: directories that the node has or had. The controller may know replicas by this id (KIP-858), so the
+    /// broker registers it.
     pub adopted: BTreeSet<Uuid>,
 }
 

@@ -70,11 +70,6 @@ impl Checkpoints {
         self.0[index].was_used()
     }
 
-    /// Whether Kafka was the last to run on this directory.
-    pub(super) fn is_of_kafka(&self, index: usize) -> bool {
-        self.0[index].is_of_kafka()
-    }
-
     /// The logs of all directories, present or not, with their recovery points. They are known only after our own clean shutdown.
     pub(super) fn all_logs(&self) -> Option<OffsetMap> {
         self.marker()?.broker_epoch?;

@@ -1,11 +1,11 @@
-//! The partitions' folders in all log directories, and what Kafka left half done among them.
+//! The partitions' folders in all log directories, and what was left half done among them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checkpoints, in_directory};
 use crate::LogError;
 use crate::directory::stray_name;
-use crate::disk::spread::{self, Folder};
+use crate::disk::spread::{self, DELETE, FUTURE, Folder, marked};
 use crate::disk::{Disk, RealDisk, parent};
 use crate::files::{partition_metadata, stray_start};
 
@@ -16,30 +16,29 @@ type Placed = (usize, Folder);
 pub(super) struct Folders {
     /// By the partition's name. Several belong to different topics of that name.
     partitions: BTreeMap<String, Vec<Placed>>,
-    /// Copies that Kafka made to move a partition to another directory (KIP-113), by the partition's name.
+    /// Copies that were made to move a partition to another directory (KIP-113), by the partition's name.
     futures: BTreeMap<String, Vec<Placed>>,
-    /// Logs that Kafka had marked for deletion.
+    /// Logs that are marked for deletion.
     deleted: Vec<Placed>,
-}
-
-/// The partition's name in `TOPIC-PARTITION.ID` followed by `suffix`.
-fn marked<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
-    let (partition, id) = name.strip_suffix(suffix)?.rsplit_once('.')?;
-    let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    (is_id && spread::is_partition(partition)).then_some(partition)
 }
 
 impl Folders {
     /// Fails if a partition is in two places.
     pub(super) fn read(disks: &[RealDisk]) -> Result<Self, String> {
         let mut found = Self::default();
+        // An empty future log is only the request for a move.
+        let mut requested = Vec::new();
         for (index, disk) in disks.iter().enumerate() {
             for folder in spread::folders(disk).map_err(in_directory(disk))? {
                 if spread::is_partition(&folder.name) {
                     found.partitions.entry(folder.name.clone()).or_default().push((index, folder));
-                } else if let Some(partition) = marked(&folder.name, "-future") {
+                } else if let Some(partition) = marked(&folder.name, FUTURE) {
+                    if disk.list(&folder.path()).map_err(in_directory(disk))?.is_empty() {
+                        requested.push((partition.to_owned(), (index, folder)));
+                        continue;
+                    }
                     found.futures.entry(partition.to_owned()).or_default().push((index, folder));
-                } else if marked(&folder.name, "-delete").is_some() {
+                } else if marked(&folder.name, DELETE).is_some() {
                     found.deleted.push((index, folder));
                 }
             }
@@ -57,6 +56,8 @@ impl Folders {
                 return Err(format!("log.dirs: found {name} in both {places}; move the stale copy away"));
             }
         }
+        requested.retain(|(name, _)| !found.partitions.contains_key(name));
+        found.deleted.extend(requested.into_iter().map(|(_, placed)| placed));
         found.futures.retain(|name, copies| copies.len() == 1 && !found.partitions.contains_key(name));
         Ok(found)
     }
@@ -66,12 +67,7 @@ impl Folders {
         Some(self.partitions.get(partition).or_else(|| self.futures.get(partition))?[0].0)
     }
 
-    /// Whether a directory holds any partition.
-    pub(super) fn any_in(&self, directory: usize) -> bool {
-        self.partitions.values().flatten().any(|(index, _)| *index == directory)
-    }
-
-    /// Leaves each partition's name to at most one folder, and removes what Kafka had marked for deletion.
+    /// Leaves each partition's name to at most one folder, and removes what is marked for deletion.
     pub(super) fn tidy(
         &self,
         disks: &[RealDisk],

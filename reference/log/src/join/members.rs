@@ -48,13 +48,7 @@ impl Members {
             // Earlier versions did not list the main directory's id as adopted.
             adopted.extend((!checkpoints.was_used(0)).then_some(*id));
         }
-        for (index, id) in ids.iter().enumerate().skip(1).filter_map(|(index, id)| Some((index, (*id)?))) {
-            let came_with_replicas = !known.contains_key(&id) && folders.any_in(index);
-            let was_main = checkpoints.was_used(index) && !checkpoints.was_used(0);
-            if came_with_replicas || was_main || checkpoints.is_of_kafka(index) {
-                adopted.insert(id);
-            }
-        }
+        adopted.extend(ids.iter().skip(1).flatten());
         let member = |index: usize| Some((ids[index]?, paths[index].clone()));
         let mut back = LogDirectories { members: member(0).into_iter().collect(), adopted: adopted.clone() };
         back.adopted.extend(ids[0]);

@@ -78,7 +78,7 @@ pub fn join_log_directories(
     members.save(&disks)?;
     checkpoints.save(&disks, &folders)?;
     folders.tidy(&disks, &checkpoints, &mut warnings)?;
-    let joined = main.spanning(&disks[1..], purpose.takes_partitions, members.adopted());
+    let joined = main.spanning(&disks[1..], ids, purpose.takes_partitions, members.adopted());
     Ok((joined.map_err(in_setting)?, warnings))
 }
 

@@ -3,6 +3,7 @@
 mod aborted;
 mod compact;
 mod flush;
+mod future;
 mod queued_read;
 mod read;
 mod recovered;
@@ -19,6 +20,7 @@ use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
 pub use compact::CompactionStep;
 pub use flush::{Flushed, Flusher};
+pub use future::{CopyStep, FutureLog, LogFiles, Replacement};
 pub use queued_read::{LogRead, ReadState};
 pub use read::ReadLimits;
 pub use recovery::{Cut, Recovery};

@@ -7,6 +7,7 @@ mod compaction;
 mod files;
 mod flushes;
 mod foreign;
+mod future;
 mod locks;
 mod model;
 mod operations;

@@ -57,8 +57,8 @@ pub(super) const KEYS: &[Key] = &[
     int("add.partitions.to.txn.retry.backoff.ms").or("20").from(1),
     list("advertised.listeners"),
     class("alter.config.policy.class.name").only_default(NO_PLUGINS),
-    int("alter.log.dirs.replication.quota.window.num").or("11").from(1).ignored(QUOTAS),
-    int("alter.log.dirs.replication.quota.window.size.seconds").or("1").from(1).ignored(QUOTAS),
+    int("alter.log.dirs.replication.quota.window.num").or("11").from(1).ignored(NO_WINDOWS),
+    int("alter.log.dirs.replication.quota.window.size.seconds").or("1").from(1).ignored(NO_WINDOWS),
     text("authorizer.class.name").or(EMPTY),
     boolean("auto.create.topics.enable").or("true"),
     boolean("auto.leader.rebalance.enable").or("true"),
@@ -245,7 +245,7 @@ pub(super) const KEYS: &[Key] = &[
     int("num.network.threads").or("3").from(1).dynamic(),
     int("num.partitions").or("1").from(1),
     int("num.recovery.threads.per.data.dir").or("2").from(1).ignored(THREADS).dynamic(),
-    int("num.replica.alter.log.dirs.threads").ignored(THREADS),
+    int("num.replica.alter.log.dirs.threads").ignored("replicas move one after another"),
     int("num.replica.fetchers").or("1").from(1).ignored(THREADS).dynamic(),
     int("offset.metadata.max.bytes").or("4096"),
     int("offsets.commit.timeout.ms").or("5000").from(1),
@@ -426,7 +426,7 @@ pub(super) const KEYS: &[Key] = &[
 pub(crate) const THROTTLES: &[Key] = &[
     long("follower.replication.throttled.rate").from(0).dynamic(),
     long("leader.replication.throttled.rate").from(0).dynamic(),
-    long("replica.alter.log.dirs.io.max.bytes.per.second").from(0).ignored(QUOTAS).dynamic(),
+    long("replica.alter.log.dirs.io.max.bytes.per.second").from(0).dynamic(),
 ];
 
 const fn key(name: &'static str, kind: Kind) -> Key {

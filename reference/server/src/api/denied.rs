@@ -56,6 +56,10 @@ pub(super) fn respond(call: Call<'_>, body: Bytes) -> Handled<ResponseAction> {
         ApiKey::AddRaftVoter => whole!(AddRaftVoterRequest, error_message = message),
         ApiKey::RemoveRaftVoter => whole!(RemoveRaftVoterRequest, error_message = message),
         ApiKey::ControllerRegistration => whole!(ControllerRegistrationRequest, error_message = message),
+        ApiKey::AlterReplicaLogDirs => {
+            let response = super::alter_replica_log_dirs::refused(decode(header, body)?, ERROR);
+            ready::<wire::AlterReplicaLogDirsRequest>(header, &response)
+        }
         ApiKey::DescribeLogDirs => whole!(DescribeLogDirsRequest),
         ApiKey::AddPartitionsToTxn => whole!(AddPartitionsToTxnRequest),
         ApiKey::Fetch => whole!(FetchRequest),

@@ -1,7 +1,7 @@
 //! DescribeLogDirs: the log directories and the sizes of their replicas (KIP-113, KIP-827).
 
-use std::collections::HashSet;
-use std::path::Path;
+use std::collections::{BTreeMap, HashSet};
+use std::path::{Path, PathBuf};
 
 use highwater_log::directory_name;
 use highwater_log::disk::RealDisk;
@@ -13,12 +13,23 @@ use highwater_wire::messages::describe_log_dirs::response::{
 use highwater_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 use super::{Call, Handled};
+use crate::moves::{Moves, Progress};
 
 /// An unknown value.
 const UNKNOWN: i64 = -1;
 
-/// A replica: topic, partition index, size in bytes, and how far its log end lags its high watermark.
-type Held = (String, i32, i64, i64);
+/// A replica or its future log.
+struct Held {
+    directory: PathBuf,
+    topic: String,
+    partition: DescribeLogDirsPartition,
+}
+
+/// What clients call a log directory: its absolute path, without a slash at the end.
+pub(super) fn name_of(directory: &Path) -> String {
+    let absolute = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    absolute.components().collect::<PathBuf>().display().to_string()
+}
 
 /// Answers DescribeLogDirs.
 pub(super) async fn respond(
@@ -31,12 +42,12 @@ pub(super) async fn respond(
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.to_string(), *index)));
         partitions.collect()
     });
-    let mut held = call.context.node.look(move |node| held(node, wanted.as_ref())).await?;
+    let futures = call.context.moves.as_ref().map(Moves::progress).unwrap_or_default();
+    let mut held = call.context.node.look(move |node| held(node, wanted.as_ref(), &futures)).await?;
     let config = &call.context.config;
     let mut results = Vec::new();
     for directory in config.directories().skip(1) {
-        let here =
-            held.extract_if(.., |(topic, index, ..)| directory.join(directory_name(topic, *index)).is_dir());
+        let here = held.extract_if(.., |held| held.directory == directory);
         results.push(describe(directory, here.collect()));
     }
     if !held.is_empty() || config.partition_directories().any(|directory| directory == config.log_directory) {
@@ -45,31 +56,43 @@ pub(super) async fn respond(
     Ok(DescribeLogDirsResponse { results, ..Default::default() })
 }
 
-fn held(node: &Node<RealDisk>, wanted: Option<&HashSet<(String, i32)>>) -> Vec<Held> {
-    let held = node.replicas().filter_map(|replica| {
-        let LogId::Partition(TopicPartition { topic, partition }) = replica.id else { return None };
-        let name = node.image().topic(topic)?.name.clone();
-        let lag = (replica.high_watermark.unwrap_or(0) - replica.log.end()).max(0);
-        let size = node.log_size(replica.id).and_then(|size| i64::try_from(size).ok()).unwrap_or(UNKNOWN);
-        Some((name, partition, size, lag))
-    });
-    let is_wanted =
-        |(name, index, ..): &Held| wanted.is_none_or(|wanted| wanted.contains(&(name.clone(), *index)));
-    let mut held: Vec<Held> = held.filter(is_wanted).collect();
-    held.sort_unstable();
+fn held(
+    node: &Node<RealDisk>,
+    wanted: Option<&HashSet<(String, i32)>>,
+    futures: &BTreeMap<TopicPartition, Progress>,
+) -> Vec<Held> {
+    let mut held = Vec::new();
+    for replica in node.replicas() {
+        let LogId::Partition(id) = replica.id else { continue };
+        let Some(topic) = node.image().topic(id.topic).map(|topic| &topic.name) else { continue };
+        if wanted.is_some_and(|wanted| !wanted.contains(&(topic.clone(), id.partition))) {
+            continue;
+        }
+        let mut add = |directory: &Path, size: Option<u64>, lag: i64, is_future_key| {
+            let partition = DescribeLogDirsPartition {
+                partition_index: id.partition,
+                partition_size: size.and_then(|size| i64::try_from(size).ok()).unwrap_or(UNKNOWN),
+                offset_lag: lag.max(0),
+                is_future_key,
+            };
+            held.push(Held { directory: directory.to_owned(), topic: topic.clone(), partition });
+        };
+        let (disk, log) = (node.disk(), replica.log);
+        let directory = disk.directory_of(&directory_name(topic, id.partition)).unwrap_or(disk.path());
+        add(directory, node.log_size(replica.id), replica.high_watermark.unwrap_or(0) - log.end(), false);
+        if let Some(future) = futures.get(&id).filter(|future| future.directory != directory) {
+            add(&future.directory, Some(future.size), log.end() - future.end.unwrap_or(log.start()), true);
+        }
+    }
+    // The partitions of a topic are in order already.
+    held.sort_by(|one, other| one.topic.cmp(&other.topic));
     held
 }
 
 fn describe(directory: &Path, held: Vec<Held>) -> DescribeLogDirsResult {
-    let partition = |&(_, partition_index, partition_size, offset_lag): &Held| DescribeLogDirsPartition {
-        partition_index,
-        partition_size,
-        offset_lag,
-        is_future_key: false,
-    };
-    let topics = held.chunk_by(|one, next| one.0 == next.0).map(|run| DescribeLogDirsTopic {
-        name: run[0].0.as_str().into(),
-        partitions: run.iter().map(partition).collect(),
+    let topics = held.chunk_by(|one, next| one.topic == next.topic).map(|run| DescribeLogDirsTopic {
+        name: run[0].topic.as_str().into(),
+        partitions: run.iter().map(|held| held.partition.clone()).collect(),
     });
     let (total_bytes, usable_bytes) = match rustix::fs::statvfs(directory) {
         Ok(volume) => {
@@ -80,7 +103,7 @@ fn describe(directory: &Path, held: Vec<Held>) -> DescribeLogDirsResult {
         Err(_) => (UNKNOWN, UNKNOWN),
     };
     DescribeLogDirsResult {
-        log_dir: directory.display().to_string().into(),
+        log_dir: name_of(directory).into(),
         topics: topics.collect(),
         total_bytes,
         usable_bytes,

@@ -38,6 +38,7 @@ mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_configs;
 mod alter_partition_reassignments;
+mod alter_replica_log_dirs;
 pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;
 mod budget;
@@ -116,6 +117,7 @@ use crate::config::ServerConfig;
 use crate::connection::Files;
 use crate::group::Coordinators;
 use crate::metrics::Metrics;
+use crate::moves::Moves;
 use crate::peer::serve;
 use crate::principal::Principal;
 use crate::quotas::Quotas;
@@ -139,6 +141,8 @@ pub struct Context {
     pub cluster_id: Str,
     /// The broker's ZooKeeper agent, in a cluster without a quorum.
     pub(crate) zookeeper: Option<Handle>,
+    /// The moves between log directories, on a broker that has several.
+    pub(crate) moves: Option<Moves>,
     /// State that the APIs keep between requests.
     pub(crate) state: State,
     /// The server's metrics.
@@ -193,7 +197,7 @@ impl Context {
             kept_changes: tokio::sync::Mutex::default(),
             started: starting::Started::default(),
         };
-        Self { node, config, cluster_id, zookeeper: None, state, metrics: Metrics::new(), rare }
+        Self { node, config, cluster_id, zookeeper: None, moves: None, state, metrics: Metrics::new(), rare }
     }
 }
 
@@ -531,6 +535,7 @@ pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
         | ApiKey::ListGroups
         | ApiKey::DeleteGroups
         | ApiKey::DescribeLogDirs
+        | ApiKey::AlterReplicaLogDirs
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions => matches!(kind, Broker | OnZooKeeper),
         ApiKey::Vote

@@ -17,12 +17,12 @@ use highwater_wire::{ApiKey, ApiRequest};
 
 use super::requester::Requester;
 use super::{
-    Call, Client, Context, Handled, Handler, ListenerKind, ResponseAction, acls, api_versions,
-    assign_replicas_to_dirs, client_quotas, consumer_group_describe, delete_groups, delete_records, denied,
-    describe_cluster, describe_configs, describe_groups, describe_log_dirs, describe_producers,
-    describe_quorum, describe_topic_partitions, describe_transactions, envelope, find_coordinator, forwarded,
-    init_producer_id, leave_group, list_groups, list_transactions, offset_delete, raft_voters, sasl,
-    scram_credentials, zookeeper,
+    Call, Client, Context, Handled, Handler, ListenerKind, ResponseAction, acls, alter_replica_log_dirs,
+    api_versions, assign_replicas_to_dirs, client_quotas, consumer_group_describe, delete_groups,
+    delete_records, denied, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
+    describe_producers, describe_quorum, describe_topic_partitions, describe_transactions, envelope,
+    find_coordinator, forwarded, init_producer_id, leave_group, list_groups, list_transactions,
+    offset_delete, raft_voters, sasl, scram_credentials, zookeeper,
 };
 use crate::peer::serve;
 
@@ -79,6 +79,7 @@ fn begin(call: Call<'_>, body: Bytes) -> Handler<'_> {
         ApiKey::DescribeQuorum => call.respond(body, describe_quorum::respond),
         ApiKey::DescribeProducers => call.respond(body, describe_producers::respond),
         ApiKey::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
+        ApiKey::AlterReplicaLogDirs => call.respond(body, alter_replica_log_dirs::respond),
         ApiKey::ElectLeaders => call.respond(body, forwarded::respond::<ElectLeadersRequest>),
         ApiKey::ListPartitionReassignments => {
             call.respond(body, forwarded::respond::<ListPartitionReassignmentsRequest>)

@@ -85,6 +85,7 @@ pub(super) fn required(api: ApiKey, version: i16, listener: ListenerKind) -> Opt
         | ApiKey::DeleteAcls
         | ApiKey::ElectLeaders
         | ApiKey::AlterPartitionReassignments
+        | ApiKey::AlterReplicaLogDirs
         | ApiKey::UpdateFeatures
         | ApiKey::UnregisterBroker
         | ApiKey::AddRaftVoter

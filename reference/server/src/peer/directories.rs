@@ -1,14 +1,17 @@
-//! Tells the controller that a replica is in a new log directory, after its disk was replaced (KIP-858).
+//! Tells the controller which log directory holds each replica (KIP-858).
 //!
-//! Until then the controller never elects the replica. The broker waits until it has rejoined the ISR, or until only an
+//! After a disk was replaced, the controller does not elect its replicas until it is told.
+//! The broker waits until it has rejoined the ISR, or until only an
 //! unclean election could choose it, so an empty replica never takes the place of a lost one unasked.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_core::controller::directory_id;
 use highwater_core::partition::PartitionState;
 use highwater_core::{NodeId, Uuid};
+use highwater_log::directory_name;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::ErrorCode;
@@ -29,7 +32,7 @@ pub(crate) async fn keep_assigned(context: Arc<Context>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let found = context.node.look(move |node| {
-            let applied = node.metadata_applied();
+            let applied = (node.metadata_applied(), node.disk().placements());
             (applied, (checked != Some(applied)).then(|| request(node)).flatten())
         });
         let Ok((applied, request)) = found.await else { return };
@@ -52,27 +55,30 @@ pub(crate) async fn keep_assigned(context: Arc<Context>) {
 fn request(node: &Node<RealDisk>) -> Option<(NodeId, AssignReplicasToDirsRequest)> {
     let (me, image) = (node.id(), node.image());
     let registration = image.broker(me).filter(|broker| Some(broker.epoch) == node.broker_epoch())?;
-    // A node treats its directories as one disk, so any of them will do.
-    let id = *registration.directories.first()?;
-    let has_moved = |(topic, index): &(Uuid, i32)| {
-        let Some(partition) = image.topic(*topic).and_then(|topic| topic.partitions.get(index)) else {
-            return false;
+    let registered = &registration.directories;
+    let main = *registered.first()?;
+    let to_report = |(topic_id, partition_index): (Uuid, i32)| {
+        let topic = image.topic(topic_id)?;
+        let partition = topic.partitions.get(&partition_index)?;
+        let position = partition.state.replicas.iter().position(|replica| *replica == me)?;
+        let old = *partition.directories.get(position)?;
+        let is_online = directory_id::is_online(old, registered);
+        let id = match registered.len() {
+            1 if is_online => return None,
+            1 => main,
+            _ => node.disk().directory_id_of(&directory_name(&topic.name, partition_index))?,
         };
-        let state = &partition.state;
-        let position = state.replicas.iter().position(|replica| *replica == me);
-        let directory = position.and_then(|position| partition.directories.get(position));
-        directory.is_some_and(|old| !directory_id::is_online(*old, &registration.directories))
-            && may_report(me, state)
+        (id != old && (is_online || may_report(me, &partition.state)))
+            .then(|| (id, TopicData { topic_id, partitions: vec![PartitionData { partition_index }] }))
     };
-    let topics =
-        image.hosted_by(me).filter(has_moved).take(REPLICAS_MAX).map(|(topic_id, partition_index)| {
-            TopicData { topic_id, partitions: vec![PartitionData { partition_index }] }
-        });
-    let topics: Vec<TopicData> = topics.collect();
-    if topics.is_empty() {
+    let mut directories = BTreeMap::<Uuid, Vec<TopicData>>::new();
+    for (id, topic) in image.hosted_by(me).filter_map(to_report).take(REPLICAS_MAX) {
+        directories.entry(id).or_default().push(topic);
+    }
+    if directories.is_empty() {
         return None;
     }
-    let directories = vec![DirectoryData { id, topics }];
+    let directories = directories.into_iter().map(|(id, topics)| DirectoryData { id, topics }).collect();
     let request =
         AssignReplicasToDirsRequest { broker_id: me.0, broker_epoch: registration.epoch, directories };
     Some((node.active_controller()?, request))

@@ -24,7 +24,7 @@ use std::sync::atomic::Ordering;
 use file::Inode;
 pub use file::QueuedFile;
 pub use queues::DiskWork;
-use queues::{Action, Queues};
+use queues::{Action, MoveStep, Queues};
 
 #[cfg(doc)]
 use super::File;
@@ -120,7 +120,20 @@ impl<D: Disk> QueuedDisk<D> {
         self.queues.lock().failed.get_or_insert(LogError::Poisoned { because: "it was abandoned".into() });
     }
 
-    fn direct(&self, path: &str, file: D::File) -> QueuedFile<D> {
+    /// A number that stays the same until something is queued for a directory, other than a flush. `None` while something is.
+    pub(crate) fn idle_since(&self, directory: &str) -> Option<u64> {
+        let mut state = self.queues.lock();
+        let (last, is_idle) = (state.last, self.is_queued() && !state.queues.contains_key(directory));
+        is_idle.then(|| *state.idle.entry(directory.into()).or_insert(last))
+    }
+
+    /// Queues a step of a directory's move, and [holds](Order::Hold) the directory.
+    pub(crate) fn queue_move(&self, directory: &str, step: impl Fn() -> io::Result<()> + Send + 'static) {
+        self.queues.lock().push(directory, directory, Action::Move(MoveStep(Box::new(step)))).1.is_held =
+            true;
+    }
+
+    pub(crate) fn direct(&self, path: &str, file: D::File) -> QueuedFile<D> {
         QueuedFile::new(&self.queues, path, Inode::of(file), true)
     }
 

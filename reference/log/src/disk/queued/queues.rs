@@ -46,8 +46,18 @@ pub(super) enum Action<D: Disk> {
     CreateDirectory,
     RemoveDirectory,
     SyncDirectory,
+    Move(MoveStep),
     /// Nothing, but only once that queue is done up to this number.
     Wait(Name, u64),
+}
+
+/// A step that takes a directory to another log directory, for which a [`Disk`] has no paths.
+pub(super) struct MoveStep(pub(super) Box<dyn Fn() -> io::Result<()> + Send>);
+
+impl std::fmt::Debug for MoveStep {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("MoveStep")
+    }
 }
 
 #[derive(Debug)]
@@ -98,6 +108,8 @@ pub(super) struct State<D: Disk> {
     /// The reads that nobody has taken yet. They wait for nothing.
     pub(super) reads: VecDeque<DiskRead>,
     pub(super) last_read: u64,
+    /// See [`QueuedDisk::idle_since`](super::QueuedDisk::idle_since).
+    pub(super) idle: BTreeMap<Name, u64>,
     /// See [`Disk::cache_checkpoint`].
     pub(super) checkpoints: BTreeMap<String, Vec<u8>>,
 }
@@ -157,6 +169,7 @@ impl<D: Disk> Queues<D> {
             failed: None,
             reads: VecDeque::new(),
             last_read: 0,
+            idle: BTreeMap::new(),
             checkpoints: BTreeMap::new(),
         };
         Self {
@@ -260,6 +273,7 @@ impl<D: Disk> State<D> {
             self.last_queue = queue.into();
         }
         self.last += 1;
+        self.idle.remove(queue);
         self.open.insert(self.last, self.last_queue.clone());
         self.due.insert(self.last_queue.clone());
         let queue = self.queues.entry(self.last_queue.clone()).or_insert_with(|| Queue {
@@ -379,6 +393,7 @@ impl<D: Disk> Operation<D> {
                 disk.remove_directory(path).and_then(|()| disk.sync_directory(parent(path))),
             ),
             Action::SyncDirectory => ("sync the directory", disk.sync_directory(path)),
+            Action::Move(MoveStep(step)) => ("move it to another log directory", step()),
             Action::Wait(..) => return Ok(()),
         };
         result.map_err(LogError::io(path, doing))
