@@ -40,6 +40,10 @@ enum Outcome {
 impl Mover {
     /// Returns the time until the next step.
     pub(super) async fn step(&mut self) -> Result<Duration, Stopped> {
+        // A broker that has yet to catch up with the metadata does not know its throttle.
+        if self.node.look(|node| node.broker_epoch().is_none() || node.fenced()).await? {
+            return Ok(PAUSE);
+        }
         let Some((id, future)) = self.futures.pop_front() else { return Ok(PAUSE) };
         let (future, outcome) = self.copy(id, future).await?;
         match outcome {
