@@ -149,6 +149,7 @@ fn every_api_is_denied_to_a_client_without_acls() {
             creation(vec![topic("t", 1, 1)]),
             DeleteTopicsRequest { topics: vec![by_id], ..deletion("absent") },
             more_partitions("t", 2),
+            crate::log_directories::moving("t", "/absent".as_ref()),
             set("flush.ms", "1"),
             revocation(),
             CreateAclsRequest { creations: vec![acl(GUEST, All, Cluster, "")] },

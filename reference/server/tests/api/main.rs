@@ -11,6 +11,7 @@ mod harness;
 mod kafka_brokers;
 mod large_reads;
 mod layouts;
+mod log_directories;
 mod markers;
 mod metadata;
 mod names;

@@ -39,6 +39,7 @@ fn every_api_answers_in_every_version() {
         every_version(c, ListTransactionsRequest::default()).await;
         every_version(c, DescribeProducersRequest::default()).await;
         every_version(c, DescribeLogDirsRequest { topics: None }).await;
+        every_version(c, crate::log_directories::moving("t", "/absent".as_ref())).await;
         every_version(c, UpdateFeaturesRequest::default()).await;
         every_version(c, UnregisterBrokerRequest { broker_id: 9 }).await;
         every_version(c, AlterPartitionReassignmentsRequest::default()).await;

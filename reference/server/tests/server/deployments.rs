@@ -3,8 +3,14 @@
 use std::fs;
 
 use highwater_coordination::ServiceConfig;
+use highwater_core::batch::BatchBuilder;
+use highwater_security::Authority;
 use highwater_server::config::{ServerConfig, table};
 use highwater_server::{Server, Sockets};
+use highwater_wire::messages::ProduceRequest;
+use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};
+
+use crate::support::{Connection, brokers, create, run, until};
 
 const NODE: &str = "process.roles=controller,broker\nnode.id=0\ncontroller.quorum.voters=0@localhost:9093\n\
     listeners=CLIENT://localhost:9092,CONTROL-9093://localhost:9093\ncontroller.listener.names=CONTROL-9093\n\
@@ -131,6 +137,50 @@ async fn broker_without_an_id_gets_one_from_zookeeper_and_keeps_it() {
         assert_eq!(server.config().node_id.0, id);
         server.stop().await.unwrap();
     }
+}
+
+#[test]
+fn brokers_on_zookeeper_replicate_over_mutual_tls() {
+    run(async {
+        let (home, authority) = (tempfile::tempdir().unwrap(), Authority::new("a").unwrap());
+        fs::write(home.path().join("key"), authority.issue("b", &["127.0.0.1"]).unwrap()).unwrap();
+        fs::write(home.path().join("trust"), &authority.certificate).unwrap();
+        let home = home.path().display();
+        let config =
+            ServiceConfig::read("zoo.cfg", format!("dataDir={home}/zk\nclientPort=0").as_bytes(), &[]);
+        let zookeeper = highwater_coordination::Server::start(config.unwrap()).await.unwrap();
+        let mut servers = Vec::new();
+        for id in [1, 2] {
+            let text = format!(
+                "broker.id={id}\nzookeeper.connect={}\nlog.dirs={home}/{id}\nsecurity.inter.broker.protocol=SSL\n\
+                 listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0\nssl.client.auth=required\nssl.keystore.type=PEM\n\
+                 ssl.keystore.location={home}/key\nssl.truststore.type=PEM\nssl.truststore.location={home}/trust",
+                zookeeper.address()
+            );
+            servers.push(Server::start(read(&text).unwrap(), Sockets::new()).await.unwrap());
+        }
+        for server in &servers {
+            until("both are registered", async || brokers(server).await == 2).await;
+        }
+        let mut connection = Connection::to(&servers[1]).await;
+        create(&mut connection, "t", 2, 2).await;
+        let mut batch = BatchBuilder::new(0, -1);
+        batch.record(0, None, None);
+        let records = Some(bytes::Bytes::from(batch.build()));
+        let partition_data =
+            [0, 1].map(|index| PartitionProduceData { index, records: records.clone() }).into();
+        let topic_data = vec![TopicProduceData { name: "t".into(), partition_data, ..Default::default() }];
+        let request = ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() };
+        until("the follower has a record", async || {
+            connection.ask(&request, 9).await;
+            servers[0]
+                .node()
+                .look(|node| node.replicas().any(|it| it.isr.len() == 2 && it.log.end() > 0))
+                .await
+                .unwrap()
+        })
+        .await;
+    });
 }
 
 #[test]

@@ -6,5 +6,6 @@ mod deployments;
 mod hostile;
 mod request_memory;
 mod serving;
+mod strimzi;
 #[allow(dead_code, reason = "shared with the tests of APIs and of groups")]
 mod support;

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::net::{SocketAddr, TcpListener as StdListener};
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -85,19 +85,19 @@ pub(crate) fn places(count: usize, further: &[(&str, &str)]) -> Vec<Place> {
             };
             let config = ServerConfig::read("server.properties", file.text().as_bytes(), &[]);
             let config = config.expect("a configuration");
-            format(directory.path().to_owned(), id);
+            format(directory.path(), id, Uuid(0xd000 + u128::from(id.unsigned_abs())));
             Place { config, sockets, _directory: directory }
         })
         .collect()
 }
 
-fn socket() -> StdListener {
+pub(crate) fn socket() -> StdListener {
     StdListener::bind("127.0.0.1:0").expect("a port")
 }
 
-fn format(directory: PathBuf, id: i32) {
+pub(crate) fn format(directory: &Path, id: i32, directory_id: Uuid) {
     let disk = RealDisk::open(directory).expect("the directory");
-    let directory_id = Some(Uuid(0xd000 + u128::from(id.unsigned_abs())));
+    let directory_id = Some(directory_id);
     let properties = MetaProperties { cluster_id: CLUSTER.to_owned(), node_id: NodeId(id), directory_id };
     DataDirectory::format(&disk, &properties).expect("formatted");
 }
@@ -120,7 +120,7 @@ impl Place {
         (server, connection)
     }
 
-    pub(crate) fn directory(&self) -> &std::path::Path {
+    pub(crate) fn directory(&self) -> &Path {
         &self.config.log_directory
     }
 }
