@@ -5,13 +5,13 @@
 
 use std::fmt;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use highwater_core::controller::{
     DecodeError, Endpoint, KeptRecord, KeptValue, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE,
     SupportedFeature,
 };
 use highwater_core::{NodeId, Uuid};
 use highwater_log::files::uuid;
+use highwater_server_config::table::{self, Kind};
 use serde_json::{Map, Value, json};
 
 /// Why a record cannot be shown.
@@ -40,6 +40,17 @@ pub fn metadata_record(bytes: &[u8]) -> Result<String, JsonError> {
     Ok(json!({"type": type_name(record.name()), "version": version, "data": data}).to_string())
 }
 
+/// Stands for a secret, as in Kafka's logs.
+const HIDDEN: &str = "[hidden]";
+
+/// A setting's value, unless it is secret. Kafka stores the passwords that are set at run time in the metadata log.
+pub(crate) fn shown_setting(name: &str, value: &str) -> String {
+    // A listener and a mechanism may come before the key.
+    let mut keys = std::iter::once(name).chain(name.match_indices('.').map(|(at, _)| &name[at + 1..]));
+    let is_secret = keys.any(|key| table::find(key).is_some_and(|key| key.kind == Kind::Password));
+    if is_secret { HIDDEN } else { value }.to_owned()
+}
+
 fn kept_value(value: &KeptValue) -> Value {
     match value {
         KeptValue::Text(text) => json!(text),
@@ -47,7 +58,8 @@ fn kept_value(value: &KeptValue) -> Value {
         KeptValue::Integer(number) => json!(number),
         KeptValue::Float(bits) => json!(f64::from_bits(*bits)),
         KeptValue::Boolean(truth) => json!(truth),
-        KeptValue::Bytes(bytes) => BASE64_STANDARD.encode(bytes).into(),
+        // The salt and the keys of a SCRAM credential.
+        KeptValue::Bytes(_) => HIDDEN.into(),
         KeptValue::Id(value) => id(*value),
         KeptValue::Entity(parts) => {
             parts.iter().map(|(kind, name)| json!({"entityType": kind, "entityName": name})).collect()
@@ -175,7 +187,7 @@ fn data(record: &MetadataRecord, version: u32) -> Fields {
             .with("resourceType", record.resource_type)
             .with("resourceName", record.resource_name.clone())
             .with("name", record.key.clone())
-            .with("value", record.value.clone()),
+            .with("value", record.value.as_deref().map(|value| shown_setting(&record.key, value))),
         MetadataRecord::PartitionChange(record) => fields
             .with("partitionId", record.partition)
             .with("topicId", id(record.topic))
@@ -241,6 +253,17 @@ mod tests {
             count += 1;
         }
         assert!(count > 40, "{count}");
+    }
+
+    #[test]
+    fn secrets_are_hidden() {
+        let mut values = vec![KeptValue::Text(Some("ann".into())), KeptValue::Integer(1)];
+        values.extend([1, 2, 3].map(|byte| KeptValue::Bytes(vec![byte])));
+        values.push(KeptValue::Integer(4096));
+        let record = KeptRecord::new(highwater_core::controller::KeptKind::ScramCredential, values).unwrap();
+        assert_eq!(metadata_record(record.bytes()).unwrap().matches(HIDDEN).count(), 3);
+        let names = ["ssl.key.password", "listener.name.a.plain.sasl.jaas.config", "ssl.keystore.type"];
+        assert_eq!(names.map(|name| shown_setting(name, "x")), [HIDDEN, HIDDEN, "x"]);
     }
 
     #[test]

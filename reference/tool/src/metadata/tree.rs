@@ -97,7 +97,7 @@ impl Tree {
             }
             ["configs"] => directory(self.image.configs().keys().map(resource)),
             ["configs", name] => directory(self.config(name)?.keys().cloned()),
-            ["configs", name, key] => file(self.config(name)?.get(*key)?.clone()),
+            ["configs", name, key] => file(crate::json::shown_setting(key, self.config(name)?.get(*key)?)),
             ["features"] => {
                 let others = self.image.features().keys().filter(|name| *name != MetadataVersion::FEATURE);
                 let names = others.map(|name| format!("finalized_{name}"));

@@ -91,7 +91,7 @@ pub enum StorageCommand {
 }
 
 /// The arguments of `storage format`.
-#[derive(Debug, Clone, Args)]
+#[derive(Clone, Args)]
 #[command(infer_long_args = true)]
 pub struct FormatArgs {
     /// The server's properties file
@@ -121,6 +121,16 @@ pub struct FormatArgs {
     /// Give a new cluster a user, as SCRAM-SHA-512=[name=NAME,password=PASSWORD]; may be repeated
     #[arg(short = 'S', long, value_name = "CREDENTIAL")]
     pub add_scram: Vec<String>,
+}
+
+/// Leaves out the passwords.
+impl std::fmt::Debug for FormatArgs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FormatArgs")
+            .field("config", &self.config)
+            .field("cluster_id", &self.cluster_id)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The arguments of `storage info`.
