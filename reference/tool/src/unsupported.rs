@@ -26,7 +26,6 @@ const fn entry(tool: &'static str, names: &'static [&'static str], reason: &'sta
 pub(crate) const REFUSED: &[Entry] = &[
     entry("consume", &["--formatter ShareGroupMessageFormatter", "--formatter ShareGroupStateMessageFormatter"],
         "there are no share groups"),
-    entry("reassign", &["--replica-alter-log-dirs-throttle", "--timeout"], "replicas cannot move between log directories"),
     entry("dump-log", &["--share-group-state-decoder"], "there are no share groups"),
     entry("dump-log", &["--remote-log-metadata-decoder"], "there is no tiered storage"),
     entry("storage", &["--feature share.version=1", "--feature streams.version=1"],

@@ -22,6 +22,7 @@ mod acls;
 mod configs;
 mod consumer_groups;
 mod groups;
+mod log_directories;
 mod offsets;
 mod quorum;
 mod quotas;
@@ -317,6 +318,20 @@ impl Admin {
         let message = answer.error_message.clone();
         check("DescribeCluster", || "the cluster".to_owned(), answer.error_code, message)?;
         Ok(answer)
+    }
+
+    /// The registered brokers that are down. A cluster before Kafka 4.0 names none.
+    ///
+    /// # Errors
+    /// If there is no response, or the request is refused.
+    pub async fn fenced_brokers(&self) -> Result<Vec<i32>, ClientError> {
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let answer = match self.describe(&request, |answer| Some(answer.error_code)).await {
+            Err(ClientError::Unsupported { .. }) => return Ok(Vec::new()),
+            answer => answer?,
+        };
+        check("DescribeCluster", || "the cluster".to_owned(), answer.error_code, answer.error_message)?;
+        Ok(answer.brokers.iter().filter(|broker| broker.is_fenced).map(|broker| broker.broker_id).collect())
     }
 
     /// The connection to a broker for one-off requests.

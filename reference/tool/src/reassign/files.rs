@@ -8,11 +8,15 @@ use highwater_wire::Str;
 use serde_json::{Value, json};
 
 use super::Assignment;
+use super::directories::Directories;
 use crate::{ToolError, input};
 
+/// Leaves the choice of a log directory to the broker.
+const ANY: &str = "any";
+
 /// Reads `--reassignment-json-file`.
-pub(super) fn assignment(path: &Path) -> Result<Assignment, ToolError> {
-    let mut assignment = Assignment::new();
+pub(super) fn assignment(path: &Path) -> Result<(Assignment, Directories), ToolError> {
+    let (mut assignment, mut directories) = (Assignment::new(), Directories::new());
     let number = |value: &Value| i32::try_from(value.as_u64()?).ok();
     read(path, "partitions", |item| {
         let replicas: Option<Vec<i32>> =
@@ -25,16 +29,20 @@ pub(super) fn assignment(path: &Path) -> Result<Assignment, ToolError> {
         if replicas.is_empty() || replicas.iter().collect::<BTreeSet<_>>().len() < replicas.len() {
             return Err("one or more replicas, each once");
         }
-        if item.get("log_dirs").is_some_and(|directories| *directories != any_directories(&replicas)) {
-            return Err(
-                r#"no log_dirs, or "any" for each replica: moves between log directories are not supported"#,
-            );
+        if let Some(paths) = item.get("log_dirs") {
+            let expected = r#"log_dirs with "any" or an absolute path for each replica"#;
+            let paths = paths.as_array().filter(|paths| paths.len() == replicas.len()).ok_or(expected)?;
+            for (broker, path) in replicas.iter().zip(paths).filter(|(_, path)| **path != ANY) {
+                // The broker may run on Windows.
+                let path = path.as_str().filter(|path| path.contains(['/', '\\'])).ok_or(expected)?;
+                directories.insert((*broker, TopicPartition::new(topic, index)), path.into());
+            }
         }
         assignment
             .insert(TopicPartition::new(topic, index), replicas)
             .map_or(Ok(()), |_| Err("each partition once"))
     })?;
-    Ok(assignment)
+    Ok((assignment, directories))
 }
 
 /// Reads `--topics-to-move-json-file`.
@@ -68,14 +76,11 @@ fn read(
 }
 
 /// The text of a reassignment file.
-pub(super) fn show(assignment: &Assignment) -> String {
+pub(super) fn show(assignment: &Assignment, directories: &Directories) -> String {
     let item = |(of, replicas): (&TopicPartition, &Vec<i32>)| {
-        let directories = any_directories(replicas);
+        let directory = |broker: &i32| directories.get(&(*broker, of.clone())).map_or(ANY, |path| path);
+        let directories: Vec<&str> = replicas.iter().map(directory).collect();
         json!({"topic": &*of.topic, "partition": of.partition, "replicas": replicas, "log_dirs": directories})
     };
     json!({"version": 1, "partitions": assignment.iter().map(item).collect::<Value>()}).to_string()
-}
-
-fn any_directories(replicas: &[i32]) -> Value {
-    vec!["any"; replicas.len()].into()
 }

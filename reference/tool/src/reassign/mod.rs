@@ -1,5 +1,6 @@
 //! `reassign`: modelled on Kafka's `ReassignPartitionsCommand`. `--drain` is our own.
 
+mod directories;
 mod files;
 mod plan;
 mod throttle;
@@ -22,6 +23,7 @@ use crate::online::{EitherPlace, block_on};
 use crate::options::LikeKafka;
 use crate::print::Printable;
 use crate::{ExitKind, ToolError};
+use directories::{Directories, Moves};
 use plan::Racks;
 
 /// How often `--drain` checks its progress.
@@ -62,7 +64,7 @@ pub struct ReassignArgs {
     /// List the reassignments in progress
     #[arg(long)]
     list: bool,
-    /// The reassignment: {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}
+    /// The reassignment: {"partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2], "log_dirs": ["any", "/data/b"]}]}
     #[arg(long, value_name = "FILE")]
     reassignment_json_file: Option<PathBuf>,
     /// The topics for --generate: {"topics": [{"topic": "t"}]}
@@ -83,6 +85,12 @@ pub struct ReassignArgs {
     /// Limit what each broker sends and receives for the move, in bytes per second
     #[arg(long, value_name = "RATE", allow_negative_numbers = true, conflicts_with_all = NOT_EXECUTE)]
     throttle: Option<i64>,
+    /// Limit what each broker copies between its log directories, in bytes per second
+    #[arg(long, value_name = "RATE", allow_negative_numbers = true, conflicts_with_all = NOT_EXECUTE)]
+    replica_alter_log_dirs_throttle: Option<i64>,
+    /// How long to wait for a new replica that is to go to a certain log directory
+    #[arg(long, value_name = "MS", default_value_t = 10_000)]
+    timeout: u64,
     /// Refuse to change a partition's number of replicas
     #[arg(long, conflicts_with_all = NOT_EXECUTE)]
     disallow_replication_factor_change: bool,
@@ -102,17 +110,20 @@ pub fn run(args: &ReassignArgs, out: &mut dyn Write, err: &mut dyn Write) -> Res
     if args.place.bootstrap_controller.is_some() && !args.list {
         return Err(ToolError::Usage("only --list works with --bootstrap-controller".to_owned()));
     }
-    let given = args.reassignment_json_file.as_deref().map(files::assignment).transpose()?;
+    let (given, directories) =
+        args.reassignment_json_file.as_deref().map(files::assignment).transpose()?.unzip();
     block_on(async {
         let admin = args.place.admin(err).await?;
         if args.list {
             return list(&moving(&admin).await?, out);
         }
-        let mut tool = Tool { args, state: State::read(&admin).await?, admin, out };
+        let state = State::read(&admin).await?;
+        let moves = Moves::read(&admin, &state, directories.unwrap_or_default()).await?;
+        let mut tool = Tool { args, admin, state, moves, out };
         let plan = match (given, &args.topics_to_move_json_file) {
             (Some(plan), _) => plan,
             (None, Some(path)) => tool.plan_topics(path)?,
-            (None, None) => tool.plan_drain()?,
+            (None, None) => tool.plan_drain().await?,
         };
         match () {
             () if args.generate => tool.propose(&plan),
@@ -159,8 +170,8 @@ impl State {
     }
 
     /// The file that undoes a plan.
-    fn rollback(&self, plan: &Assignment) -> String {
-        files::show(&plan.keys().map(|of| (of.clone(), self.original(of))).collect())
+    fn rollback(&self, plan: &Assignment, directories: &Directories) -> String {
+        files::show(&plan.keys().map(|of| (of.clone(), self.original(of))).collect(), directories)
     }
 
     /// The partitions that are moving off these brokers, with their targets.
@@ -183,6 +194,7 @@ struct Tool<'a> {
     args: &'a ReassignArgs,
     admin: Admin,
     state: State,
+    moves: Moves,
     out: &'a mut dyn Write,
 }
 
@@ -215,26 +227,33 @@ impl Tool<'_> {
     }
 
     /// The plan includes the moves of a drain that was interrupted.
-    fn plan_drain(&self) -> Result<Assignment, ToolError> {
+    async fn plan_drain(&self) -> Result<Assignment, ToolError> {
         let drained = &self.args.drain;
         let mut plan = self.state.leaving(drained);
+        let moving = self.state.moving.values().map(|moving| &moving.replicas);
+        let known = Vec::from_iter(self.state.targets.values().chain(moving).flatten().copied());
+        let empty = without(drained, &known);
+        if self.state.check_live(&empty).is_err() {
+            self.state.check_live(&without(&empty, &self.admin.fenced_brokers().await?))?;
+        }
         plan.extend(plan::place(&self.state.targets, &self.destinations()?, |id| drained.contains(&id))?);
         Ok(plan)
     }
 
     fn propose(&mut self, plan: &Assignment) -> Result<(), ToolError> {
-        let (current, proposed) = (self.state.rollback(plan), files::show(plan));
+        let (current, proposed) =
+            (self.state.rollback(plan, &self.moves.current), files::show(plan, &self.moves.wanted));
         self.print(&["Current partition replica assignment", &current, ""])?;
         self.print(&["Proposed partition reassignment configuration", &proposed])
     }
 
-    async fn execute(&mut self, plan: &Assignment) -> Result<(), ToolError> {
-        let (args, is_drain) = (self.args, !self.args.drain.is_empty());
+    /// Refuses a plan before anything is changed.
+    fn check(&self, plan: &Assignment, keeps_factor: bool) -> Result<(), ToolError> {
+        let args = self.args;
         if !args.additional && self.state.moving.len() > self.state.leaving(&args.drain).len() {
             let message = "a reassignment is in progress. Add --additional to start another, or to change the throttle.";
             return Err(ToolError::Refused(message.to_owned()));
         }
-        let keeps_factor = args.disallow_replication_factor_change || is_drain;
         for (of, replicas) in plan {
             let current = self.state.targets.get(of);
             let current =
@@ -251,26 +270,50 @@ impl Tool<'_> {
                 return Err(ToolError::Refused(format!("the replication factor of {of} would change")));
             }
         }
+        self.moves.check(&self.state)
+    }
+
+    async fn execute(&mut self, plan: &Assignment) -> Result<(), ToolError> {
+        let (args, is_drain) = (self.args, !self.args.drain.is_empty());
+        let keeps_factor = args.disallow_replication_factor_change || is_drain;
+        self.check(plan, keeps_factor)?;
+        let is_within_brokers =
+            !self.moves.wanted.is_empty() && plan.iter().all(|(of, ids)| self.state.targets[of] == *ids);
         // No throttle must be left on a cluster that refuses all reassignments.
-        self.admin.alter_reassignments(Vec::new(), true).await.map_err(|error| match error {
-            ClientError::Unsupported { .. } => {
-                ToolError::Refused(format!("{error}. Highwater reassigns partitions only in KRaft mode."))
+        let reassigns = match self.admin.alter_reassignments(Vec::new(), true).await {
+            Err(ClientError::Unsupported { .. }) if is_within_brokers => false,
+            Err(error @ ClientError::Unsupported { .. }) => {
+                return Err(ToolError::Refused(format!(
+                    "{error}. Highwater reassigns partitions only in KRaft mode."
+                )));
             }
-            error => error.into(),
-        })?;
-        self.print(&["Current partition replica assignment", "", &self.state.rollback(plan), ""])?;
+            answer => answer.map(|_| true)?,
+        };
+        self.print(&[
+            "Current partition replica assignment",
+            "",
+            &self.state.rollback(plan, &self.moves.current),
+            "",
+        ])?;
         self.print(&["Save this to use as the --reassignment-json-file option during rollback"])?;
-        if let Some(rate) = args.throttle.filter(|rate| *rate >= 0) {
-            if !is_drain {
-                self.print(&[
-                    "Warning: the throttle stays until --verify finds the reassignment completed.",
-                ])?;
-            }
+        let [between_brokers, between_directories] =
+            [args.throttle, args.replica_alter_log_dirs_throttle].map(|rate| rate.filter(|rate| *rate >= 0));
+        if !is_drain && between_brokers.or(between_directories).is_some() {
+            self.print(&["Warning: the throttle stays until --verify finds the reassignment completed."])?;
+        }
+        if let Some(rate) = between_brokers {
             throttle::set(&self.admin, &self.state, plan, rate, self.out).await?;
         }
-        self.alter(plan, !keeps_factor).await?;
-        let (s, names) = (plural(plan.len()), joined(plan.keys()));
-        Ok(writeln!(self.out, "Successfully started partition reassignment{s} for {names}")?)
+        if let Some(rate) = between_directories {
+            throttle::set_for_directories(&self.admin, self.moves.brokers(), rate, self.out).await?;
+        }
+        if reassigns {
+            self.moves.announce(&self.admin).await?;
+            self.alter(plan, !keeps_factor).await?;
+            let (s, names) = (plural(plan.len()), joined(plan.keys()));
+            writeln!(self.out, "Successfully started partition reassignment{s} for {names}")?;
+        }
+        self.moves.execute(&self.admin, Duration::from_millis(args.timeout), self.out).await
     }
 
     async fn drain(&mut self, plan: &Assignment) -> Result<(), ToolError> {
@@ -320,7 +363,10 @@ impl Tool<'_> {
                 )?;
             }
         }
-        writeln!(self.out)?;
+        self.moves.verify(self.out)?;
+        if self.moves.wanted.is_empty() {
+            writeln!(self.out)?;
+        }
         self.clear_throttles(plan).await
     }
 
@@ -334,12 +380,13 @@ impl Tool<'_> {
             let (s, names) = (plural(active.len()), joined(active.keys()));
             writeln!(self.out, "Successfully cancelled partition reassignment{s} for: {names}")?;
         }
+        self.moves.cancel(&self.admin, self.out).await?;
         self.clear_throttles(plan).await
     }
 
     /// All moves share a broker's rate, so it stays while there are any.
     async fn clear_throttles(&mut self, plan: &Assignment) -> Result<(), ToolError> {
-        if self.args.preserve_throttles || !self.state.moving.is_empty() {
+        if self.args.preserve_throttles || !self.state.moving.is_empty() || self.moves.are_in_progress() {
             return Ok(());
         }
         throttle::clear(&self.admin, &self.state, plan, self.out).await

@@ -11,6 +11,7 @@ use super::{Assignment, State, joined, plural, reason};
 use crate::ToolError;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
@@ -32,12 +33,28 @@ pub(super) async fn set(
         }
     }
     for (topic, lists) in topics {
-        alter(admin, ResourceKind::Topic, topic, lists.map(|list| Some(joined(list)))).await?;
+        let settings = Vec::from_iter(REPLICAS.into_iter().zip(lists.map(|list| Some(joined(list)))));
+        alter(admin, ResourceKind::Topic, topic, &settings).await?;
     }
     for id in brokers.into_iter().filter(|id| state.brokers.contains_key(id)) {
-        alter(admin, ResourceKind::Broker, &id.to_string(), RATES.map(|_| Some(rate.to_string()))).await?;
+        alter(admin, ResourceKind::Broker, &id.to_string(), &RATES.map(|key| (key, Some(rate.to_string()))))
+            .await?;
     }
     Ok(writeln!(out, "The inter-broker throttle limit was set to {rate} B/s")?)
+}
+
+/// Throttles the moves between the log directories of these brokers.
+pub(super) async fn set_for_directories(
+    admin: &Admin,
+    brokers: BTreeSet<i32>,
+    rate: i64,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
+    for id in brokers {
+        alter(admin, ResourceKind::Broker, &id.to_string(), &[(DIRECTORY_RATE, Some(rate.to_string()))])
+            .await?;
+    }
+    Ok(writeln!(out, "The replica-alter-dir throttle limit was set to {rate} B/s")?)
 }
 
 /// Removes the throttles of the live brokers, and of the plan's topics.
@@ -55,7 +72,13 @@ pub(super) async fn clear(
         joined(brokers.clone())
     )?;
     for id in brokers {
-        alter(admin, ResourceKind::Broker, &id.to_string(), [None, None]).await?;
+        alter(
+            admin,
+            ResourceKind::Broker,
+            &id.to_string(),
+            &[RATES[0], RATES[1], DIRECTORY_RATE].map(|key| (key, None)),
+        )
+        .await?;
     }
     let topics: BTreeSet<&Str> = plan.keys().map(|of| &of.topic).collect();
     if topics.is_empty() {
@@ -63,22 +86,22 @@ pub(super) async fn clear(
     }
     writeln!(out, "Clearing topic-level throttles on topic{} {}", plural(topics.len()), joined(&topics))?;
     for topic in topics {
-        alter(admin, ResourceKind::Topic, topic, [None, None]).await?;
+        alter(admin, ResourceKind::Topic, topic, &REPLICAS.map(|key| (key, None))).await?;
     }
     Ok(())
 }
 
-/// Sets or deletes the leader's and the follower's setting of a topic or broker.
+/// Sets or deletes settings of a topic or broker.
 async fn alter(
     admin: &Admin,
     kind: ResourceKind,
     name: &str,
-    values: [Option<String>; 2],
+    settings: &[(&str, Option<String>)],
 ) -> Result<(), ToolError> {
     const SET: i8 = 0;
     const DELETE: i8 = 1;
-    let (what, keys) = if kind == ResourceKind::Topic { ("topic", REPLICAS) } else { ("broker", RATES) };
-    let configs = keys.into_iter().zip(values).map(|(key, value)| AlterableConfig {
+    let what = if kind == ResourceKind::Topic { "topic" } else { "broker" };
+    let configs = settings.iter().cloned().map(|(key, value)| AlterableConfig {
         name: key.into(),
         config_operation: if value.is_some() { SET } else { DELETE },
         value: value.map(Str::from),

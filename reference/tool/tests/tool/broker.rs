@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::Parser;
 use highwater_server::config::ServerConfig;
 use highwater_server::{Server, Sockets};
-use highwater_tool::{ExitKind, ToolError, configs, consume, elect, groups, produce, storage, topics};
+use highwater_tool::{
+    ExitKind, ToolError, configs, consume, elect, groups, produce, reassign, storage, topics,
+};
 use tokio::runtime::{Builder, Runtime};
 
 #[derive(Debug, Parser)]
@@ -17,6 +19,7 @@ enum Tool {
     Elect(elect::ElectArgs),
     Groups(groups::GroupsArgs),
     Produce(produce::ProduceArgs),
+    Reassign(reassign::ReassignArgs),
     Storage(storage::StorageArgs),
     Topics(topics::TopicsArgs),
 }
@@ -35,6 +38,7 @@ pub(crate) fn tool(
         Tool::Elect(args) => elect::run(&args, &mut out, err),
         Tool::Groups(args) => groups::run(&args, &mut out, err),
         Tool::Produce(args) => produce::run(&args, &mut input, &mut out, err),
+        Tool::Reassign(args) => reassign::run(&args, &mut out, err),
         Tool::Storage(args) => storage::run(&args, &mut out, err),
         Tool::Topics(args) => topics::run(&args, &mut out, err),
     }?;

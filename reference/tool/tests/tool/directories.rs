@@ -35,7 +35,7 @@ fn partitions_are_spread_and_found_again_in_any_order() {
 
     let broker = Broker::start_with(home.path(), "log.dirs=HOME/b,HOME/a\nmetadata.log.dir=HOME").unwrap();
     assert_eq!(consume(&broker, 8).lines().count(), 8);
-    assert_eq!(broker.registered_directories(), 1);
+    assert_eq!(broker.registered_directories(), 3);
     broker.run("topics --delete --topic t");
     fill(&broker, 2);
     broker.stop();

@@ -8,5 +8,6 @@ mod files;
 mod metadata;
 mod offsets;
 mod online;
+mod reassign;
 mod running;
 mod storage;
