@@ -43,6 +43,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     for search in &planned {
         let shown = Shown::new(format!("{} {}", search.model(), search.search()))
             .spilling(spill)
+            .abstracting(!arguments.no_abstraction)
             .counting_states(arguments.count_states);
         // The directory holds the checkpoints of one search.
         let checkpoints = checkpoints.filter(|_| report.runs.is_empty());

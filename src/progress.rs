@@ -69,6 +69,7 @@ pub(crate) struct Shown {
     disk_bytes: AtomicU64,
     /// The states in the orbits so far, if they are counted.
     represented: Option<AtomicU64>,
+    abstracts: bool,
     /// Whether another process shows the progress.
     is_silent: bool,
 }
@@ -87,6 +88,7 @@ impl Shown {
             spill: None,
             disk_bytes: AtomicU64::new(0),
             represented: None,
+            abstracts: false,
             is_silent: true,
         }
     }
@@ -99,6 +101,11 @@ impl Shown {
     /// Lets the search count the states that its orbits represent.
     pub(crate) fn counting_states(self, counts: bool) -> Self {
         Self { represented: counts.then(AtomicU64::default), ..self }
+    }
+
+    /// Lets the search use the model's abstraction.
+    pub(crate) fn abstracting(self, abstracts: bool) -> Self {
+        Self { abstracts, ..self }
     }
 
     /// Clears the progress line.
@@ -175,6 +182,10 @@ impl Observer for Shown {
             )),
             Err(reason) => self.status.say(&format!("{}  no more checkpoints: {reason}", self.label)),
         }
+    }
+
+    fn abstracts(&self) -> bool {
+        self.abstracts
     }
 
     fn represented(&self) -> Option<&AtomicU64> {

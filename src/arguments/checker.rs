@@ -49,7 +49,10 @@ pub(crate) struct CheckArguments {
     /// List every property and the search's statistics, even if it holds
     #[arg(long, short)]
     pub(crate) verbose: bool,
-    /// Switch symmetry reduction off
+    /// Visit every state of the model itself, up to symmetry; takes several times as long
+    #[arg(long)]
+    pub(crate) no_abstraction: bool,
+    /// Switch symmetry reduction off, and abstraction with it
     #[arg(long)]
     pub(crate) no_symmetry: bool,
     /// Also count the states that a search without symmetry would visit; takes longer

@@ -39,11 +39,14 @@ pub(super) fn run(
     let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
     let mut parameters = search.charter(&options);
     parameters.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
+    parameters.add("--no-abstraction", if arguments.no_abstraction { "given" } else { "not given" });
     parameters.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
     // The child processes exit once this one leaves the flow, which is dropped first.
     let (_started, mut flow) = company.connect_processes(&arguments.sharing, &parameters)?;
     // Only one kind of search is distributed, so the label omits its name.
-    let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned()).spilling(spill);
+    let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned())
+        .spilling(spill)
+        .abstracting(!arguments.no_abstraction);
     let run = run_in(search.as_ref(), &options, &shown, Some(&mut flow), checkpoints);
     if is_member {
         // The parent process does all the reporting.

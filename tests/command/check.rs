@@ -101,7 +101,7 @@ fn search_out_of_memory_is_incomplete_and_never_a_pass() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_search_that_spills_finishes_in_memory_that_is_too_small() {
     let directory = scratch("spill");
-    let search = ["check", "kraft-voters", "--records", "0", "--memory", "16MiB"];
+    let search = ["check", "kraft-voters", "--records", "0", "--no-abstraction", "--memory", "16MiB"];
     contains(&ends(3, &search), &["out of memory", "--spill"]);
     contains(&ends(0, &[&search[..], &["--spill", utf8(&directory)]].concat()), &["1,334,713"]);
     assert_eq!(std::fs::read_dir(&directory).expect("the directory").count(), 0);

@@ -3,6 +3,8 @@
 //! Use them through `highwater-model`, which re-exports this crate and adds the catalogue. They are a crate of their own because
 //! only this code needs optimising for a search to be fast.
 
+#[cfg(test)]
+mod abstraction_tests;
 pub mod compiled;
 pub mod coordination;
 pub mod family;
@@ -16,6 +18,7 @@ pub mod raft;
 pub mod raft_members;
 pub mod reconfig;
 pub mod slots;
+mod values;
 pub mod voting;
 mod whole_words;
 pub mod zab;

@@ -94,6 +94,11 @@ impl Ballot {
     }
 }
 
+/// The highest epoch that a majority of three voters has reached.
+pub(crate) fn median([a, b, c]: [u8; 3]) -> u8 {
+    a.min(b).max(a.max(b).min(c))
+}
+
 /// The smallest majority of `voters`.
 pub const fn majority(voters: u8) -> u8 {
     voters / 2 + 1

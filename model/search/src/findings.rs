@@ -53,6 +53,11 @@ impl Findings {
         (0..self.deadlock()).filter(|&index| self.discoveries[index].is_none()).collect()
     }
 
+    /// Whether every witness was found, and no violation.
+    pub(crate) fn all_hold(&self) -> bool {
+        self.verdicts(true).all(|(_, verdict)| verdict == PropertyVerdict::Holds)
+    }
+
     /// Records a level's results for the `open` properties and `deadlock`. True if one of them is newly violated.
     pub(crate) fn settle(&mut self, open: &[usize], found: &[u64], level: u32) -> bool {
         let deadlock = self.deadlock();

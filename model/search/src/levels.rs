@@ -21,6 +21,10 @@ pub(crate) enum Goal<'g> {
 pub(crate) trait Levels {
     /// Computes the next level, starting with the initial states. Returns `None` if the last level was empty.
     fn next(&mut self, goal: Goal<'_>, exchange: &mut Exchange<'_>) -> Option<Found>;
+    /// See [`Sweep::use_abstraction`].
+    fn use_abstraction(&mut self);
+    /// See [`Sweep::count_steps`].
+    fn count_steps(&mut self, earlier: &Totals, share: Share);
     /// See [`Sweep::level`].
     fn level(&self) -> u32;
     /// See [`Sweep::depth`].
@@ -77,6 +81,14 @@ impl<M: Spec> Levels for Tested<'_, M> {
             0 => Some(self.sweep.begin(&search_goal, exchange)),
             _ => self.sweep.advance(&search_goal, exchange),
         }
+    }
+
+    fn use_abstraction(&mut self) {
+        self.sweep.use_abstraction();
+    }
+
+    fn count_steps(&mut self, earlier: &Totals, share: Share) {
+        self.sweep.count_steps(earlier, share);
     }
 
     fn level(&self) -> u32 {

@@ -39,6 +39,9 @@
 //! Properties are tested when a state is found, not when it is expanded. The violating level is therefore
 //! never expanded, which at typical branching factors saves most of the work.
 //!
+//! A model with an [abstraction](Spec::abstraction) is searched in up to three stages (`stage.rs`). Abstract
+//! states only ever show that invariants hold. Witnesses and violations come from the model's own states.
+//!
 //! When memory runs out, the visited set and the frontier can *spill* to files that are only read and written
 //! sequentially ([`Observer::spill_directory`], `spill.rs`).
 //!
@@ -100,6 +103,7 @@ mod rebuild;
 mod search;
 mod spec;
 mod spill;
+mod stage;
 mod sweep;
 mod table;
 mod tape;
@@ -131,7 +135,7 @@ pub use outcome::{Cut, Fired, Outcome, PropertyOutcome, PropertyVerdict, Verdict
 pub use parameters::{SearchParameters, signature};
 pub use peers::{Payload, Peers};
 pub use search::{DEADLOCK, Setting, search, search_in};
-pub use spec::{Predicate, PropertyKind, Spec, SpecProperty, stateright_properties};
+pub use spec::{Abstraction, Predicate, PropertyKind, Spec, SpecProperty, stateright_properties};
 
 // The former names.
 #[doc(hidden)]

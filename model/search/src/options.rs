@@ -83,6 +83,12 @@ pub trait Observer: Sync {
     /// Called after each spill with the bytes on disk, or with the error that ends the search as out of memory.
     fn spill(&self, _bytes: Result<u64, &str>) {}
 
+    /// Whether a safety search may use the model's [abstraction](super::Spec::abstraction), which changes its counts but no verdict
+    /// and no path. It never does without symmetry, or while it counts [represented](Self::represented) states.
+    fn abstracts(&self) -> bool {
+        false
+    }
+
     /// A counter to which a safety search with symmetry adds the [size](super::Spec::orbit_size) of each orbit
     /// that it expands. It leaves out other processes, and the levels before a checkpoint.
     fn represented(&self) -> Option<&AtomicU64> {

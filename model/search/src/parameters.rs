@@ -17,12 +17,13 @@ impl SearchParameters {
         self.0.push((name.to_owned(), value.to_string()));
     }
 
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
     /// The first difference from other parameters: its name, the value here, and the value there.
     pub fn difference(&self, other: &Self) -> Option<(String, String, String)> {
-        let value = |parameters: &Self, name: &str| {
-            let found = parameters.0.iter().find(|(known, _)| known == name);
-            found.map_or_else(|| "nothing".to_owned(), |(_, value)| value.clone())
-        };
+        let value = |parameters: &Self, name: &str| parameters.get(name).unwrap_or("nothing").to_owned();
         let names = self.0.iter().chain(&other.0).map(|(name, _)| name);
         let differs = |name: &&String| value(self, name) != value(other, name);
         names.into_iter().find(differs).map(|name| (name.clone(), value(self, name), value(other, name)))

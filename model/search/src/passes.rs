@@ -7,6 +7,7 @@ use super::levels::{Goal, Levels};
 use super::options::Options;
 use super::outcome::{Cut, PropertyVerdict};
 use super::parameters::SearchParameters;
+use super::stage::{ABSTRACT_FROM_STATES, Stage};
 use super::sweep::Totals;
 use super::worker::NONE;
 
@@ -36,6 +37,7 @@ pub(crate) struct Decided {
 /// Runs both passes on the sweeps that `start` creates. Fails only if a checkpoint is rejected.
 pub(crate) fn run<'m>(
     options: &Options<'_>,
+    abstracts: bool,
     start: &dyn Fn(Pass, &mut Exchange<'_>) -> Box<dyn Levels + 'm>,
     mut findings: Findings,
     mut exchange: Exchange<'_>,
@@ -47,21 +49,52 @@ pub(crate) fn run<'m>(
         .map(|(checkpoints, parameters)| Saver::new(checkpoints, parameters, options.observer, process));
     let mut cut = None;
     if let Some(saver) = &mut saver {
-        match checkpoint::load(saver, &mut *sweep, &mut exchange) {
+        match checkpoint::load(saver, abstracts, &mut *sweep, &mut exchange) {
             Ok(found) => findings.restore(&found.unwrap_or_default()),
             Err(Unloaded::Refused(refusal)) => return Err(refusal),
             Err(Unloaded::Cut(reason)) => cut = Some(reason),
         }
     }
-    let mut complete = false;
+    let mut stage = saver.as_ref().map_or(Stage::Exact, Saver::stage);
+    let (mut complete, mut memory_bytes_peak) = (false, 0);
+    let mut is_abstraction_violated = false;
     while cut.is_none() {
+        let next_stage = match stage {
+            Stage::Exact
+                if abstracts && sweep.totals().unique >= ABSTRACT_FROM_STATES && findings.all_hold() =>
+            {
+                Stage::Abstract
+            }
+            Stage::Abstract if is_abstraction_violated => Stage::Confirming,
+            _ => stage,
+        };
+        if next_stage != stage {
+            stage = next_stage;
+            let earlier = sweep.totals().clone();
+            memory_bytes_peak = earlier.memory_bytes_peak.max(memory_bytes_peak);
+            if let Some(saver) = &mut saver {
+                saver.begin_stage(stage, sweep.level());
+            }
+            sweep = start(Pass::Verdicts, &mut exchange);
+            if stage == Stage::Abstract {
+                sweep.count_steps(&earlier, exchange.share());
+            }
+        }
+        if stage == Stage::Abstract {
+            sweep.use_abstraction();
+        }
         let open = findings.open();
         let Some(found) = sweep.next(Goal::Tests(&open), &mut exchange) else {
             complete = true;
             break;
         };
-        let violated = findings.settle(&open, &found.fingerprints, sweep.level());
         cut = found.cut;
+        if stage == Stage::Abstract && found.fingerprints.iter().any(|found| *found != NONE) {
+            // This level must not be saved, since the search would resume beyond the violation.
+            is_abstraction_violated = true;
+            continue;
+        }
+        let violated = findings.settle(&open, &found.fingerprints, sweep.level());
         if cut.is_some() || options.stop.satisfied(violated, |name| findings.decided(name)) {
             break;
         }
@@ -70,6 +103,7 @@ pub(crate) fn run<'m>(
         }
     }
     let (mut totals, depth) = (sweep.totals().clone(), sweep.depth());
+    totals.memory_bytes_peak = totals.memory_bytes_peak.max(memory_bytes_peak);
     drop(sweep);
     let checkpoint = cut.and(saver.as_ref()).and_then(Saver::level);
     if let Some(saver) = saver.filter(|_| cut.is_none()) {

@@ -87,7 +87,10 @@ fn run<M: Spec>(
             tests: &tests,
         })
     };
-    let result = passes::run(options, &start, Findings::new(properties), exchange, checkpoints)?;
+    let abstracts = options.symmetry
+        && options.observer.is_some_and(|observer| observer.abstracts() && observer.represented().is_none())
+        && model.abstraction().is_some();
+    let result = passes::run(options, abstracts, &start, Findings::new(properties), exchange, checkpoints)?;
     let outcome = |Decided { property: Property { name, clause, kind, .. }, verdict, chain }| {
         let walk = chain.and_then(|chain| rebuild(model, options.symmetry, &chain));
         PropertyOutcome { name, clause, kind, verdict, walk }

@@ -38,6 +38,15 @@ pub trait Spec:
         None
     }
 
+    /// A function that maps many states to one, so that invariants are proved on fewer states. A search uses it only if
+    /// [`Observer::abstracts`](super::Observer::abstracts).
+    ///
+    /// If the model can violate an invariant or deadlock, it must also do so with this function applied after every step. The
+    /// function may add behaviours: a violation counts only once the model itself shows it. Witnesses are never judged on its results.
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        None
+    }
+
     /// Whether a state without successors is a valid final state (bounds exhausted) rather than a deadlock.
     fn may_end(&self, _state: &Self::State) -> bool {
         false
@@ -62,6 +71,9 @@ pub struct SpecProperty<M: Model> {
     /// The kind of property, with its predicates.
     pub kind: PropertyKind<M>,
 }
+
+/// See [`Spec::abstraction`].
+pub type Abstraction<M> = fn(&M, &mut <M as Model>::State);
 
 /// A predicate on the states of a model.
 pub type Predicate<M> = fn(&M, &<M as Model>::State) -> bool;

@@ -21,7 +21,7 @@ use super::limits::{Limits, Reporter};
 use super::options::{Observer, Options};
 use super::outcome::Cut;
 use super::peers::Share;
-use super::spec::Spec;
+use super::spec::{Abstraction, Spec};
 use super::spill::Spill;
 use super::table::{Insertion, Table};
 use super::worker::{Counts, Housekeeping, NONE, Round, SearchGoal, Worker};
@@ -33,6 +33,7 @@ const IDLE_WAIT: Duration = Duration::from_millis(20);
 pub(crate) struct Sweep<'a, M: Spec> {
     model: &'a M,
     symmetry: bool,
+    abstraction: Option<Abstraction<M>>,
     represented: Option<&'a AtomicU64>,
     limits: Limits<'a>,
     reporter: Reporter<'a>,
@@ -95,6 +96,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         Self {
             model,
             symmetry: options.symmetry,
+            abstraction: None,
             represented: options
                 .observer
                 .filter(|_| options.symmetry && !links)
@@ -116,16 +118,32 @@ impl<'a, M: Spec> Sweep<'a, M> {
         }
     }
 
+    /// Applies the model's abstraction to the initial states and to every successor.
+    pub(crate) fn use_abstraction(&mut self) {
+        self.abstraction = self.model.abstraction();
+    }
+
+    /// Counts on from the steps of an earlier stage or a checkpoint. One process carries them.
+    pub(crate) fn count_steps(&mut self, earlier: &Totals, share: Share) {
+        if share.index == 0 {
+            *self.counts.generated.get_mut() = earlier.generated;
+            self.workers[0].fired.clone_from(&earlier.fired);
+        }
+    }
+
     /// Finds the initial states.
     pub(crate) fn begin(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         let share = exchange.share();
         let mut generated = 0;
-        for state in self.model.init_states() {
+        for mut state in self.model.init_states() {
             if self.model.within_boundary(&state) {
+                if let Some(abstraction) = self.abstraction {
+                    abstraction(self.model, &mut state);
+                }
                 generated += u64::from(self.workers[0].begin_with(self.model, self.symmetry, share, state));
             }
         }
-        *self.counts.generated.get_mut() = generated;
+        *self.counts.generated.get_mut() += generated;
         self.finish_level(goal, exchange)
     }
 
@@ -222,11 +240,9 @@ impl<'a, M: Spec> Sweep<'a, M> {
         *self.counts.expanded.get_mut() = self.unique().saturating_sub(own_waiting);
         self.level = level;
         self.all_before = totals.unique.saturating_sub(waiting);
-        // One process carries the counts from before the checkpoint.
+        self.count_steps(&totals, share);
         if share.index == 0 {
-            *self.counts.generated.get_mut() = totals.generated;
             self.workers[0].terminal = totals.terminal;
-            self.workers[0].fired.clone_from(&totals.fired);
         }
         self.totals = totals;
         Ok(())
@@ -374,6 +390,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         let round = Round {
             model: self.model,
             symmetry: self.symmetry,
+            abstraction: self.abstraction,
             represented: self.represented,
             limits: self.limits,
             goal,

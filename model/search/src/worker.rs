@@ -17,7 +17,7 @@ use super::limits::{Limits, Reporter};
 use super::options::Progress;
 use super::outcome::Cut;
 use super::peers::{Payload, Share};
-use super::spec::{Predicate, Spec};
+use super::spec::{Abstraction, Predicate, Spec};
 use super::table::{Insertion, SEGMENTS, Table};
 
 /// How many successors a worker gathers before it looks them up.
@@ -87,6 +87,7 @@ impl Counts {
 pub(crate) struct Round<'r, M: Spec> {
     pub(crate) model: &'r M,
     pub(crate) symmetry: bool,
+    pub(crate) abstraction: Option<Abstraction<M>>,
     /// See [`Observer::represented`](super::Observer::represented).
     pub(crate) represented: Option<&'r AtomicU64>,
     pub(crate) limits: Limits<'r>,
@@ -311,7 +312,11 @@ impl<M: Spec> Worker<M> {
         let mut ends = true;
         let mut generated = 0;
         for action in &actions {
-            let Some(next) = model.next_state(state, *action) else { continue };
+            let Some(mut next) = model.next_state(state, *action) else { continue };
+            // This comes first, so that a step that the abstraction undoes cannot hide a deadlock.
+            if let Some(abstraction) = round.abstraction {
+                abstraction(model, &mut next);
+            }
             ends = ends && next == *state;
             if !model.within_boundary(&next) {
                 continue;

@@ -76,6 +76,7 @@
 //! - The last known ELR, and recovery when the ISR and ELR are empty (KIP-966, second part).
 //! - Rejecting `acks=all` while the ISR is too small: the model allows every append.
 
+mod abstraction;
 mod action;
 mod flaws;
 mod properties;
@@ -95,7 +96,7 @@ pub use state::{Controller, Follower, Ghost, Message, Node, State};
 
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, Walk, stateright_properties};
+use crate::check::{Abstraction, Spec, SpecProperty, Walk, stateright_properties};
 use crate::family::tables::forward_to_modules;
 use crate::family::{Family, Granularity};
 
@@ -175,6 +176,16 @@ impl Spec for Isr {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all()
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start.is_none()
+            && self.bounds.stabilise == 0
+            && self.bounds.atomic_fetch == 0
+            && !self.literal
+            && 2 * self.bounds.min_isr > self.bounds.nodes;
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

@@ -108,21 +108,9 @@ impl Isr {
     /// Learning that it is a follower only lets it fetch, so it learns at once. This is off if a rule allows
     /// acting across epochs, or acts on becoming a follower. A replica that still has a leader, or is about
     /// to lead, may lag indefinitely.
-    fn follow_at_once(&self, state: &mut State, index: u8) {
-        let node = state.nodes[index as usize];
-        let controller = &state.controller;
-        let old_leader = controller.leader_of(node.epoch);
-        let over = node.is_up() && !node.leads() && node.epoch < controller.epoch;
-        if !over || controller.leader == index {
-            return;
-        }
-        let served = old_leader != NOBODY && old_leader != index && {
-            let leader = &state.nodes[old_leader as usize];
-            leader.leads() && leader.epoch == node.epoch
-        };
-        let awaited = state.messages.iter().any(|message| message.is_response() && message.to() == index);
-        if !served && !awaited {
-            if controller.leader != NOBODY {
+    pub(super) fn follow_at_once(&self, state: &mut State, index: u8) {
+        if state.controller.leader != index && awaits_metadata(state, index) {
+            if state.controller.leader != NOBODY {
                 self.learn(state, index);
             } else {
                 state.nodes[index as usize].epoch = 0;
@@ -511,6 +499,18 @@ impl Isr {
     }
 }
 
+/// Whether a follower's epoch is over, its leader has stepped down, and no response is in flight to it.
+#[inline]
+pub(super) fn awaits_metadata(state: &State, index: u8) -> bool {
+    let node = &state.nodes[index as usize];
+    if !node.is_up() || node.leads() || node.epoch >= state.controller.epoch {
+        return false;
+    }
+    let old_leader = state.nodes.get(state.controller.leader_of(node.epoch) as usize);
+    let served = old_leader.is_some_and(|leader| leader.leads() && leader.epoch == node.epoch);
+    !served && !state.messages.iter().any(|message| message.is_response() && message.to() == index)
+}
+
 /// Stops a process, which loses its in-memory state and the messages in flight to it.
 fn stop(state: &mut State, index: u8) {
     state.ghost.crashes += 1;
@@ -545,7 +545,7 @@ fn propose(state: &mut State, leader: u8, follower: u8) {
 }
 
 /// Clears the leader of each past epoch that no replica is still in.
-fn forget_leaders(state: &mut State) {
+pub(super) fn forget_leaders(state: &mut State) {
     for epoch in 1..state.controller.epoch {
         if state.nodes.iter().all(|node| node.epoch != epoch) {
             state.controller.leaders |= NOBODY << (2 * (epoch - 1));

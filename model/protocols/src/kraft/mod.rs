@@ -65,6 +65,7 @@
 //! (KIP-996); the order of successors in EndQuorumEpoch; batches; the errors of fenced requests; a crash that keeps
 //! part of a tail; a torn or corrupt file; vote requests from a candidate's earlier campaigns; clocks.
 
+mod abstraction;
 mod action;
 mod flaws;
 mod properties;
@@ -84,7 +85,7 @@ pub use state::State;
 
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::check::{Abstraction, Spec, SpecProperty, stateright_properties};
 use crate::family::tables::forward_to_modules;
 use crate::family::{Family, Granularity};
 use state::{LOG_MAX, role};
@@ -146,6 +147,15 @@ impl Spec for Kraft {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all(&self.bounds)
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start == bytemuck::Zeroable::zeroed()
+            && self.bounds.stable_after == 0
+            && self.bounds.grain == 0
+            && self.bounds.nodes <= 3;
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

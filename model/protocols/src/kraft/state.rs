@@ -378,7 +378,7 @@ impl State {
     }
 
     /// The messages in flight, without empty slots.
-    pub fn in_flight(&self) -> impl Iterator<Item = Message> {
+    pub fn in_flight(&self) -> impl Iterator<Item = Message> + use<> {
         slots::filled(self.messages)
     }
 

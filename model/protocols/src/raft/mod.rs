@@ -56,11 +56,12 @@
 
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::check::{Abstraction, Spec, SpecProperty, stateright_properties};
 use crate::family::tables::forward_to_modules;
 use crate::family::{Family, Granularity};
 use crate::voting::LogCheck;
 
+mod abstraction;
 mod action;
 mod flaws;
 pub mod handlers;
@@ -139,6 +140,15 @@ impl Spec for Raft {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all()
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start == bytemuck::Zeroable::zeroed()
+            && self.bounds.stabilises == 0
+            && !self.bounds.atomic
+            && usize::from(self.bounds.nodes) == abstraction::SERVERS;
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

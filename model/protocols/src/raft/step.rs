@@ -494,7 +494,7 @@ impl Raft {
 
     /// Whether a message can still change anything, now or later. Relies on the rules that [`Raft::forgets`]
     /// requires, under which terms and a leader's matchIndex never decrease.
-    fn matters(&self, state: &State, message: Message) -> bool {
+    pub(super) fn matters(&self, state: &State, message: Message) -> bool {
         let parts = message.parts();
         let (from, to) = (parts.from, parts.to);
         let (theirs, mine) = (state.term(from), state.term(to));

@@ -33,9 +33,10 @@ use std::marker::PhantomData;
 use bytemuck::Zeroable;
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::check::{Abstraction, Spec, SpecProperty, stateright_properties};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
+mod abstraction;
 mod action;
 mod compiled;
 mod election;
@@ -139,6 +140,12 @@ impl<P: Protocol> Spec for Reconfig<P> {
         } else {
             crate::raft_members::properties::all(bounds)
         }
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let Machine { bounds, rules, start, .. } = self.machine;
+        let applies = rules == Rules::default() && start == Self::new(bounds, rules).machine.start;
+        applies.then_some(|model, state| model.machine.abstract_state(state))
     }
 
     fn canonical(&self, state: &State) -> State {

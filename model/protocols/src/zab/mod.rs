@@ -80,6 +80,7 @@
 //! timeouts. The full election omits late notifications that their senders would no longer send, and restarts
 //! that forget the round.
 
+mod abstraction;
 mod action;
 mod election;
 mod flaws;
@@ -103,7 +104,7 @@ pub use state::State;
 
 use stateright::{Model, Property};
 
-use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::check::{Abstraction, Spec, SpecProperty, stateright_properties};
 use crate::family::tables::forward_to_modules;
 use crate::family::{Family, Granularity};
 use state::{HISTORY_MAX, ROUNDS_MAX};
@@ -155,6 +156,14 @@ impl Spec for Zab {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all(&self.bounds)
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start.is_none()
+            && self.bounds.stabilise == 0
+            && !self.bounds.is_full_election();
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

@@ -78,6 +78,7 @@
 //! - The broker epoch in requests (the second half of KIP-380): a request to a broker's former incarnation is
 //!   lost with it.
 
+mod abstraction;
 mod action;
 mod flaws;
 mod properties;
@@ -104,7 +105,7 @@ pub use state::{
 
 use stateright::{Model, Property};
 
-use crate::check::{self, Spec, SpecProperty};
+use crate::check::{self, Abstraction, Spec, SpecProperty};
 use crate::family::Family;
 use crate::family::tables::forward_to_modules;
 
@@ -163,6 +164,13 @@ impl Spec for ZkController {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all(&self.bounds)
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start == Self::new(self.bounds, self.rules).start
+            && !self.bounds.stabilises();
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

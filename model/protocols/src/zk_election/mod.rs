@@ -68,6 +68,7 @@
 //! - Partial fencing. A resource that does not remember tokens is flaw D01.
 //! - Time. Until faults stop, any unattended session may expire at any moment, but none has to.
 
+mod abstraction;
 mod flaws;
 mod properties;
 mod readable;
@@ -88,7 +89,7 @@ pub use step::Action;
 
 use stateright::{Model, Property};
 
-use crate::check::{self, Spec, SpecProperty};
+use crate::check::{self, Abstraction, Spec, SpecProperty};
 use crate::family::Family;
 use crate::family::tables::forward_to_modules;
 
@@ -139,6 +140,13 @@ impl Spec for ZkElection {
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         properties::all(&self.bounds)
+    }
+
+    fn abstraction(&self) -> Option<Abstraction<Self>> {
+        let applies = self.rules == Rules::default()
+            && self.start == Self::new(self.bounds, self.rules).start
+            && !self.bounds.stabilises();
+        applies.then_some(Self::abstract_state)
     }
 
     fn canonical(&self, state: &State) -> State {

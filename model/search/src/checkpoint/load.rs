@@ -10,6 +10,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::outcome::Cut;
 use super::super::peers::Share;
+use super::super::stage::Stage;
 use super::manifest::{self, Holds, Manifest, SavedDiscovery};
 use super::save::{Saver, first_complaint};
 
@@ -39,6 +40,7 @@ impl From<String> for Unloaded {
 /// decided. Returns `None` if there is no checkpoint and none was requested.
 pub(crate) fn load(
     saver: &mut Saver<'_>,
+    abstracts: bool,
     sweep: &mut dyn Levels,
     exchange: &mut Exchange<'_>,
 ) -> Result<Option<Vec<SavedDiscovery>>, Unloaded> {
@@ -82,13 +84,18 @@ pub(crate) fn load(
     let name = directory.join(Manifest::name(u32::try_from(newest_level).unwrap_or(u32::MAX)));
     let manifest = Manifest::parse(&String::from_utf8_lossy((**text).as_ref()))
         .map_err(|problem| format!("{}: is damaged: {problem}", name.display()))?;
-    if let Some((what, here, there)) = parameters.difference(&manifest.parameters) {
+    let later = Stage::of(&manifest.parameters).filter(|(_, levels)| abstracts && *levels < manifest.level);
+    let (stage, earlier_levels) = later.unwrap_or((Stage::Exact, 0));
+    if let Some((what, here, there)) =
+        stage.parameters(parameters, earlier_levels).difference(&manifest.parameters)
+    {
         return Err(format!(
             "{}: belongs to a different search: {what} is {there} there and {here} here; use the same arguments, or another directory",
             name.display()
         )
         .into());
     }
+    saver.begin_stage(stage, earlier_levels);
     saver.resume(&manifest);
     let readers = readers(directory, &manifest, exchange)?;
     let mut waiting = 0;
@@ -105,7 +112,8 @@ pub(crate) fn load(
         agree_on_cut(exchange, cut)?;
     }
     let waiting = exchange.ask(&[waiting]).ok_or(LOST)?.iter().map(|said| said[0]).sum();
-    let restored = sweep.restore(manifest.level, waiting, manifest.totals.clone(), exchange.share());
+    let restored =
+        sweep.restore(manifest.level - earlier_levels, waiting, manifest.totals.clone(), exchange.share());
     agree_on_cut(exchange, restored.err())?;
     Ok(Some(manifest.found))
 }

@@ -9,6 +9,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::options::Observer;
 use super::super::parameters::SearchParameters;
+use super::super::stage::Stage;
 use super::manifest::{self, Holds, Manifest, SavedDiscovery};
 use super::{Checkpoints, Saved};
 use crate::Payload;
@@ -22,6 +23,9 @@ pub(crate) struct Saver<'a> {
     parameters: &'a SearchParameters,
     observer: Option<&'a dyn Observer>,
     process: usize,
+    stage: Stage,
+    /// Checkpoints count their levels through all stages, so that the highest is the newest.
+    earlier_levels: u32,
     saved: Instant,
     /// The file of fingerprints added since the last checkpoint. `None` right after one.
     visited: Option<Writing>,
@@ -45,6 +49,8 @@ impl<'a> Saver<'a> {
             parameters,
             observer,
             process,
+            stage: Stage::Exact,
+            earlier_levels: 0,
             saved: Instant::now(),
             visited: None,
             files: Vec::new(),
@@ -56,6 +62,18 @@ impl<'a> Saver<'a> {
     /// The checkpoint settings and the search's parameters.
     pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a SearchParameters) {
         (self.checkpoints, self.parameters)
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    /// Starts over after `levels` more levels. The last checkpoint stays until the new stage has one.
+    pub(crate) fn begin_stage(&mut self, stage: Stage, levels: u32) {
+        self.stage = stage;
+        self.earlier_levels += levels;
+        self.visited = None;
+        self.files.clear();
     }
 
     /// Resumes from a checkpoint, whose fingerprints need not be written again.
@@ -95,7 +113,8 @@ impl<'a> Saver<'a> {
         let began = Instant::now();
         match self.save(sweep, found(), exchange) {
             Some(Ok(bytes)) => {
-                let saved = Saved { level: sweep.level(), bytes, took: began.elapsed() };
+                let saved =
+                    Saved { level: self.earlier_levels + sweep.level(), bytes, took: began.elapsed() };
                 if let Some(observer) = self.observer {
                     observer.checkpoint(Ok(saved));
                 }
@@ -151,7 +170,9 @@ impl<'a> Saver<'a> {
         }
         let mut files = std::mem::take(&mut self.files);
         files.extend(files_of(&said));
-        let manifest = Manifest::new(self.parameters, sweep.level(), sweep.totals(), found, files);
+        let parameters = self.stage.parameters(self.parameters, self.earlier_levels);
+        let manifest =
+            Manifest::new(&parameters, self.earlier_levels + sweep.level(), sweep.totals(), found, files);
         let complaint = first_complaint(
             exchange,
             write_manifest(self.checkpoints.directory, self.process, &manifest).err().unwrap_or_default(),
@@ -165,7 +186,7 @@ impl<'a> Saver<'a> {
     }
 
     fn write_files(&mut self, sweep: &mut dyn Levels) -> Result<Vec<manifest::File>, String> {
-        let level = sweep.level();
+        let level = self.earlier_levels + sweep.level();
         let directory = self.checkpoints.directory;
         let mut files = Vec::new();
         if let Some(visited) = self.visited.take() {

@@ -1,5 +1,6 @@
 //! Tests the checker against known answers from arithmetic, the literature and Stateright.
 
+mod abstraction;
 mod fingerprint;
 mod limits;
 mod liveness;
