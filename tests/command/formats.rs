@@ -210,8 +210,14 @@ fn coordination_server_opens_its_snapshot_and_log() {
 
 #[test]
 fn search_resumes_from_its_checkpoint_to_the_same_result() {
-    let sample = Sample::copy("search");
-    let search = "check kraft --epochs 2 --records 1 --messages 1 --search safety";
+    assert_resumes(
+        &Sample::copy("search"),
+        "check kraft --epochs 2 --records 1 --messages 1 --search safety",
+    );
+    assert_resumes(&Sample::of_version(11, "search"), "check zab --epochs 3 --search safety");
+}
+
+fn assert_resumes(sample: &Sample, search: &str) {
     let resumed = sample.run(0, &format!("{search} --checkpoint checkpoint --resume --json -"));
     let [resumed, whole] = [resumed, sample.text("report.json")].map(|text| text.parse::<Value>().unwrap());
     for field in ["verdict", "generated", "unique", "depth", "terminal"] {
