@@ -39,6 +39,13 @@ fn slow_seed_repeats_the_history_of_an_ensemble() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_ensembles_get_observers_and_torn_writes() {
+    contains(&run(0, "zookeeper", "--nodes 4 --workload-time 1s").1, &["4 nodes, 3 voters"]);
+    contains(&run(0, "zookeeper", "--nodes 1 --workload-time 20s").1, &["end in a torn write"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_flaw_of_the_group_coordinator_fails_the_reference() {
     let (printed, _) = run(1, "kafka", "--nodes 1 --workload-time 3s --flaw G18");
     contains(&printed, &["accepted", "--target reference --flaw G18 --seed 1"]);

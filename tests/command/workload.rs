@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::support::{command, contains, ends, fed, prints, scratch, text, utf8};
 
 const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
+const COORDINATION: &str = include_str!("../../conformance/launch/coordination.toml");
 const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
 const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
 
@@ -117,4 +118,18 @@ fn history_that_is_empty_or_cut_off_does_not_pass() {
         assert_eq!(output.status.code(), Some(code), "{input}");
         contains(&text(&output), &[message]);
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_accepted_failure_of_a_script_does_not_hide_another() {
+    let home = scratch("home");
+    let deaf = r#"command = "sed -i '/superDigest/d; /extendedTypes/d' {{dir}}/zoo.cfg; exec {{program}} coordination {{dir}}/zoo.cfg""#;
+    let lines = COORDINATION.lines().map(|line| if line.starts_with("command =") { deaf } else { line });
+    fs::write(home.join("mine.toml"), format!("nodes = 1\n{}", lines.collect::<Vec<_>>().join("\n")))
+        .expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --threads 1 --workload-time 1s --except clients/responses/6";
+    let output = command(&line.split(' ').collect::<Vec<_>>()).current_dir(&home).output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
+    contains(&text(&output), &["clients/responses/7", "the script identities", "the superuser"]);
 }

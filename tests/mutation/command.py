@@ -63,7 +63,7 @@ def parse() -> argparse.Namespace:
     server = parser.add_argument_group("for broker and coordination").add_argument
     server("--planted", action="store_true", help="the planted bugs instead of the mechanical mutants")
     server("--simulated", action="store_true", help="run the workload on simulated servers: quicker, and repeatable")
-    server("--clusters", type=positive, metavar="N", help="how many are simulated (default: as many as a real run has on two cores)")
+    server("--clusters", type=positive, metavar="N", help="how many are simulated (default: for as much time under faults as a real run has on two cores)")
     server("--parts", type=words, metavar="CASE,…", help="only these cases or parts of the suite, such as workload")
     server("--launch", type=Path, metavar="FILE", help="instead of the subject's file in conformance/launch")
     server("--suite-options", type=shlex.split, metavar="TEXT", help="more options for highwater conformance: --suite-options='--strict'")

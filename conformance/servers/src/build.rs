@@ -136,7 +136,7 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
-fn brokers_alone(setup: &Setup) -> Vec<i32> {
+fn non_voters(setup: &Setup) -> Vec<i32> {
     let is_alone = |node: &&Member| !setup.controllers.is_empty() && !setup.controllers.contains(node);
     setup.cluster.iter().filter(is_alone).map(|node| node.0.into()).collect()
 }
@@ -183,8 +183,8 @@ impl Builder for Started {
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
-        self.starter.brokers_alone = brokers_alone(setup);
-        if !self.starter.brokers_alone.is_empty() {
+        self.starter.non_voters = non_voters(setup);
+        if !self.starter.non_voters.is_empty() {
             return Err(Fault::Unsupported(
                 "nodes that are only brokers, while the voters change".to_owned(),
             ));
@@ -204,12 +204,11 @@ impl Builder for Started {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let mut config = self.starter.launch.admit(ids.len(), config)?;
-        self.starter.brokers_alone = brokers_alone(setup);
-        if !self.starter.brokers_alone.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone)
-        {
+        self.starter.non_voters = non_voters(setup);
+        if !self.starter.non_voters.is_empty() && !self.capabilities().contains(&Capability::BrokersAlone) {
             return Err(Fault::Unsupported("nodes that are only brokers".to_owned()));
         }
-        if !self.starter.brokers_alone.is_empty() {
+        if !self.starter.non_voters.is_empty() {
             let timeouts = TIMEOUTS_WITH_BROKERS_ALONE.map(|(key, value)| (key.to_owned(), value.to_owned()));
             let mut timeouts = self.starter.launch.admit(ids.len(), timeouts.into())?;
             timeouts.append(&mut config);

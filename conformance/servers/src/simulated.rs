@@ -58,7 +58,7 @@ pub struct Simulated {
 
 impl Simulated {
     /// The longest that one cluster gets faults, in virtual time. A longer workload has more clusters.
-    pub const CLUSTER_TIME: Duration = workload::ROUND;
+    pub const CLUSTER_TIME: Duration = workload::SIMULATED_ROUND;
 
     /// `main` takes the place of the launch file's `setup` and `command`. Every node also gets these `settings`.
     pub fn new(launch: Launch, main: SimulatedMain, settings: BTreeMap<String, String>) -> Self {
@@ -104,12 +104,12 @@ impl SimulatedNodes {
     pub(crate) async fn launch(
         servers: &Simulated,
         ids: &[i32],
-        brokers_alone: &[i32],
+        non_voters: &[i32],
         settings: &BTreeMap<String, String>,
     ) -> Result<Self, Fault> {
         let mut layout = Layout::default();
         layout.settings = settings.clone().into_iter().chain(servers.settings.clone()).collect();
-        layout.brokers_alone = brokers_alone.to_vec();
+        layout.non_voters = non_voters.to_vec();
         let (disks, running, links) = Default::default();
         let mut nodes =
             Self { servers: servers.clone(), layout, disks, running, links, messages: Messages::new(ids) };
@@ -175,6 +175,10 @@ impl SimulatedNodes {
             *disk = disk.snapshot();
             disk.crash(Loss::Nothing);
         }
+    }
+
+    pub(crate) fn disk(&self, id: i32) -> Option<&SimulatedDisk> {
+        self.disks.get(&id)
     }
 
     fn running(&mut self, id: i32) -> Result<&mut Running, Fault> {

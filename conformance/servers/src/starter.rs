@@ -20,7 +20,7 @@ pub(crate) struct Starter {
     /// Whether the next nodes must be behind proxies.
     holds_messages: bool,
     /// Which of the next nodes are not controllers.
-    pub(crate) brokers_alone: Vec<i32>,
+    pub(crate) non_voters: Vec<i32>,
 }
 
 impl Starter {
@@ -32,7 +32,7 @@ impl Starter {
             cache: Rc::new(cache),
             launch,
             holds_messages: false,
-            brokers_alone: Vec::new(),
+            non_voters: Vec::new(),
         })
     }
 
@@ -64,7 +64,7 @@ impl Starter {
     /// Whether these nodes have the links and the roles that the next ones would.
     pub(crate) fn would_start(&self, nodes: &Nodes) -> bool {
         nodes.messages().is_some() == (self.next_method() == Some(Method::Proxies))
-            && nodes.brokers_alone() == self.brokers_alone
+            && nodes.non_voters() == self.non_voters
     }
 
     pub(crate) fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
@@ -79,7 +79,7 @@ impl Starter {
             method: self.next_method(),
             java_class_option,
             is_dynamic: false,
-            brokers_alone: self.brokers_alone.clone(),
+            non_voters: self.non_voters.clone(),
         }
     }
 
@@ -131,7 +131,7 @@ impl Starter {
             settings: &BTreeMap::new(),
             method: None,
             is_dynamic: false,
-            brokers_alone: Vec::new(),
+            non_voters: Vec::new(),
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;

@@ -300,6 +300,7 @@ pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i3
             match runtime.block_on(Server::new(address).view())?.map(|view| view.role) {
                 Some(Role::Leader) => leaders.push(id),
                 Some(Role::Follower) => {}
+                Some(Role::Observer) if nodes.non_voters().contains(&id) => {}
                 _ => missing.push(id),
             }
         }

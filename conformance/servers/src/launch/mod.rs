@@ -134,6 +134,11 @@ impl Launch {
         !self.is_ensemble() && self.uses("process.roles")
     }
 
+    /// Whether a ZooKeeper server can be an observer.
+    pub(crate) fn has_observers(&self) -> bool {
+        self.is_ensemble() && self.uses("server.role")
+    }
+
     fn each_setting(&self) -> &str {
         self.file.settings.each.as_deref().unwrap_or("{{key}}={{value}}")
     }

@@ -75,8 +75,8 @@ pub(crate) struct Layout {
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) java_class_option: String,
     pub(crate) format: Format,
-    /// The nodes that are not controllers.
-    pub(crate) brokers_alone: Vec<i32>,
+    /// Brokers that are not controllers, or observers of an ensemble.
+    pub(crate) non_voters: Vec<i32>,
     /// The placeholders that have been filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
@@ -184,7 +184,7 @@ impl<'a> Scope<'a> {
     fn add_list(&self, output: &mut Output, name: &str) -> Result<(), PlaceholderError> {
         let list = &self.launch.file.lists[name];
         let mut separator = "";
-        let is_listed = |id: &i32| !list.only_controllers || !self.layout.brokers_alone.contains(id);
+        let is_listed = |id: &i32| !list.only_controllers || !self.layout.non_voters.contains(id);
         for id in self.layout.nodes().map(|(id, _)| id).filter(is_listed) {
             let entry = list.own.as_ref().filter(|_| self.who == ProcessRef::Node(id)).unwrap_or(&list.each);
             if !entry.is_empty() {
@@ -221,8 +221,10 @@ impl<'a> Scope<'a> {
             "cluster_id" => self.layout.cluster_id.clone(),
             "uuid" => identity(),
             "java_class_option" => self.layout.java_class_option.clone(),
-            "process.roles" if self.layout.brokers_alone.contains(&id()?) => "broker".to_owned(),
+            "process.roles" if self.layout.non_voters.contains(&id()?) => "broker".to_owned(),
             "process.roles" => "broker,controller".to_owned(),
+            "server.role" if self.layout.non_voters.contains(&id()?) => "observer".to_owned(),
+            "server.role" => "participant".to_owned(),
             "voters.format" => match (self.layout.format, id()?) {
                 (Format::Static, _) => "static",
                 (Format::First, 1) => "standalone",
@@ -271,7 +273,7 @@ impl<'a> Scope<'a> {
     fn unknown(&self) -> String {
         let mut known: BTreeSet<String> = BUILT_IN.map(str::to_owned).into();
         known.retain(|name| name != "key" && name != "value");
-        known.extend(["process.roles", "voters.format"].map(str::to_owned));
+        known.extend(["process.roles", "server.role", "voters.format"].map(str::to_owned));
         known.extend(self.launch.vars.keys().cloned());
         known.extend(
             self.site().ports.keys().flat_map(|port| [format!("port.{port}"), format!("advertised.{port}")]),

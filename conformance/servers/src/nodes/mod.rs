@@ -48,7 +48,7 @@ pub(crate) struct Plan<'a> {
     /// Whether the voters can change.
     pub(crate) is_dynamic: bool,
     /// The nodes that are not controllers.
-    pub(crate) brokers_alone: Vec<i32>,
+    pub(crate) non_voters: Vec<i32>,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -108,7 +108,7 @@ impl Nodes {
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
-        layout.brokers_alone = plan.brokers_alone.clone();
+        layout.non_voters = plan.non_voters.clone();
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -175,7 +175,7 @@ impl Nodes {
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
             let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
-            let controller = controller.filter(|_| !self.brokers_alone().contains(&id));
+            let controller = controller.filter(|_| !self.non_voters().contains(&id));
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });
         places.collect()
@@ -209,8 +209,8 @@ impl Nodes {
     }
 
     /// The nodes that are not controllers.
-    pub(crate) fn brokers_alone(&self) -> &[i32] {
-        &self.layout.brokers_alone
+    pub(crate) fn non_voters(&self) -> &[i32] {
+        &self.layout.non_voters
     }
 
     /// The prefix of the suite's topic names.

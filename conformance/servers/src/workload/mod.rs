@@ -18,9 +18,11 @@ mod recorder;
 mod round;
 mod rounds;
 mod schedule;
+mod scripts;
 mod servers;
 mod status;
 mod throttle;
+mod torn;
 mod zookeeper;
 
 use std::collections::BTreeMap;
@@ -38,7 +40,7 @@ use highwater_net::simulation;
 use crate::{Launch, Simulated};
 use nemesis::Nemesis;
 use recorder::Recorder;
-pub(crate) use rounds::ROUND;
+pub(crate) use rounds::SIMULATED_ROUND;
 use status::Statuses;
 
 /// The clusters that a workload runs on.
@@ -77,6 +79,7 @@ type Requirement = (&'static str, &'static str);
 
 const RECOVERS: Requirement =
     ("clients/recovery/1", "that the cluster serves again once all faults have ended");
+const SERVES: Requirement = ("clients/recovery/7", "that a new cluster without faults serves its clients");
 const KEEPS_RUNNING: Requirement = ("clients/recovery/2", "that a node exits only when told to");
 const FAILS_OVER: Requirement = ("clients/recovery/3", "that the other nodes take over");
 const DROPS_FOLLOWER: Requirement =
@@ -109,7 +112,7 @@ struct Context<T> {
     addresses: Arc<BTreeMap<Node, String>>,
     /// Each node's id in Kafka's protocol.
     ids: Arc<BTreeMap<Node, i32>>,
-    /// How many of the nodes vote. The others are only brokers.
+    /// How many of the nodes vote. The others, with the highest numbers, are only brokers or observers.
     voters: usize,
     /// The settings that the nodes were given.
     settings: Arc<BTreeMap<String, String>>,
@@ -172,6 +175,10 @@ trait Workload: Sized {
 
     /// Whether all nodes serve and are in sync, by what they say now.
     async fn health(&self) -> Result<(), String>;
+
+    async fn await_health(&self, nemesis: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
+        nemesis.until("the cluster to recover", async || self.health().await).await
+    }
 
     /// The clients that must be served while this node is lost, and all others run.
     fn served_without(&self, lost: Node) -> Vec<String>;

@@ -17,7 +17,7 @@ use crate::faults::Injection;
 use crate::nodes::{Nodes, tells_of_taken_port};
 
 /// How long a cluster without faults may take to serve, unless its nodes are known to start slowly.
-const RECOVERY: Duration = Duration::from_secs(60);
+pub(super) const RECOVERY: Duration = Duration::from_secs(60);
 
 /// A node that takes longer to stop is killed. It may be waiting for a quorum.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -125,6 +125,36 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) fn kill(&mut self, nodes: &[Node]) -> Result<(), Stop> {
         let running = self.take_down(nodes);
         self.apply(Action::Kill, running, Injection::Kill)
+    }
+
+    /// Kills nodes that serve, and leaves a [torn write](super::torn) in each of their logs.
+    pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut fastrand::Rng) -> Result<(), Stop> {
+        self.watch()?;
+        let (running, mut torn) = (self.take_down(nodes), 0);
+        let pending = self.record(Action::Kill, running.clone(), Vec::new());
+        if let Some(servers) = &mut self.nodes {
+            for node in &running {
+                servers
+                    .inject(member(*node), Injection::Kill)
+                    .map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
+            }
+            for node in running {
+                let failed =
+                    |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
+                torn += servers.tear(node, rng).map_err(failed)?;
+            }
+        }
+        if torn == 0 {
+            let why = "torn writes, since no log under {{dir}} is in Kafka's or ZooKeeper's format";
+            self.context.statuses.leave_out(why.to_owned());
+        }
+        let text = (torn > 0).then(|| format!("{torn} logs end in a torn write"));
+        pending.ok(|op| {
+            if let Some(fault) = op.as_fault() {
+                *op = T::from_fault(Fault { text, ..fault.clone() });
+            }
+        });
+        Ok(())
     }
 
     /// Stops a node cleanly if it can be, and otherwise kills it.
@@ -356,10 +386,21 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         &mut self,
         requirement: Requirement,
         what: &str,
+        attempt: impl AsyncFnMut() -> Result<R, String>,
+    ) -> Result<R, Stop> {
+        self.require_within(RECOVERY, requirement, what, attempt).await
+    }
+
+    /// Like [`Self::require`], with another limit.
+    pub(super) async fn require_within<R>(
+        &mut self,
+        limit: Duration,
+        requirement: Requirement,
+        what: &str,
         mut attempt: impl AsyncFnMut() -> Result<R, String>,
     ) -> Result<R, Stop> {
         let mut deadline = Deadline::new(
-            RECOVERY.max(self.launched().map_or(Duration::ZERO, |nodes| nodes.ready_timeout()) / 2),
+            limit.max(self.launched().map_or(Duration::ZERO, |nodes| nodes.ready_timeout()) / 2),
         );
         let mut throttle = None;
         loop {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -14,7 +15,9 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 use super::servers::Servers;
-use super::{Clusters, Context, Nemesis, RECOVERS, Recorder, Statuses, Stop, Workload, schedule};
+use super::{
+    Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
+};
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
 use crate::nodes::{Nodes, Plan};
@@ -35,13 +38,15 @@ const OVERTIME: Duration = Duration::from_secs(600);
 
 /// What to run.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Round {
+pub(super) struct Round<'a> {
     pub(super) seed: u64,
     pub(super) nodes: Option<u8>,
     /// How long faults are injected.
     pub(super) time: Duration,
     /// See [`Context::slowdown`].
     pub(super) slowdown: u32,
+    /// See [`schedule::run`].
+    pub(super) turns: Option<&'a AtomicUsize>,
 }
 
 /// What happened.
@@ -51,10 +56,13 @@ pub(super) struct Played {
     pub(super) faults: usize,
     /// The last faults, for a failure that no operation shows.
     pub(super) last_faults: Vec<String>,
-    pub(super) stop: Option<Stop>,
+    /// The violations that no operation shows, in their order.
+    pub(super) violated: Vec<(Requirement, String)>,
+    /// Why the round ended early, unless by a violation.
+    pub(super) inconclusive: Option<String>,
     /// What the proxies found.
     pub(super) violations: Vec<highwater_proxy::Violation>,
-    pub(super) left_out: BTreeSet<String>,
+    pub(super) notes: BTreeSet<String>,
     pub(super) warnings: Vec<Anomaly>,
 }
 
@@ -65,13 +73,13 @@ struct Cluster {
     addresses: BTreeMap<Node, String>,
     ids: BTreeMap<Node, i32>,
     settings: BTreeMap<String, String>,
-    /// How many nodes are not controllers.
-    brokers_alone: usize,
+    /// How many nodes do not vote.
+    non_voters: usize,
 }
 
 pub(super) fn play<W: Workload>(
     clusters: &Clusters,
-    round: Round,
+    round: Round<'_>,
     goes_on: &dyn Fn() -> bool,
 ) -> Result<Played, Fault> {
     let (mut rng, statuses) = (Rng::with_seed(round.seed), Statuses::default());
@@ -89,7 +97,7 @@ pub(super) fn play<W: Workload>(
     let handle = runtime.handle().clone();
     // Its draws must differ from the clients'.
     let _simulation = is_simulated.then(|| (handle.enter(), Simulation::begin(!round.seed)));
-    let Cluster { mut nodes, mut can, addresses, ids, settings, brokers_alone } = match clusters {
+    let Cluster { mut nodes, mut can, addresses, ids, settings, non_voters } = match clusters {
         Clusters::Launched(launch) => launch_cluster::<W>(&runtime, launch, round, &mut rng, &statuses)?,
         Clusters::Simulated(servers) => {
             runtime.block_on(simulate_cluster::<W>(servers, round, &mut rng, &statuses))?
@@ -116,7 +124,7 @@ pub(super) fn play<W: Workload>(
         statuses: statuses.clone(),
         addresses: Arc::new(addresses),
         ids: Arc::new(ids),
-        voters: size - brokers_alone,
+        voters: size - non_voters,
         settings: Arc::new(settings),
         prefix: match &mut nodes {
             Some(nodes) => nodes.launched().map_or("", |nodes| nodes.topic_prefix()).to_owned(),
@@ -129,7 +137,12 @@ pub(super) fn play<W: Workload>(
     let recorder = context.recorder.clone();
     let mut nemesis =
         Nemesis::new(context.clone(), nodes, can, goes_on, Instant::now() + round.time + OVERTIME);
-    let stop = runtime.block_on(drive::<W>(context, &mut nemesis, rng, round.time)).err();
+    let mut inconclusive = None;
+    match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
+        Err(Stop::Violated(requirement, found)) => statuses.violate(requirement, found),
+        Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
+        Ok(()) => {}
+    }
     // This drops the clients, which records the requests that still wait.
     drop(runtime);
     let violations = nemesis.violations();
@@ -147,11 +160,12 @@ pub(super) fn play<W: Workload>(
         history: W::Op::history(operations).described(format!(
             "seed {}, {size} nodes, {} voters{shown}",
             round.seed,
-            size - brokers_alone
+            size - non_voters
         )),
-        stop,
+        violated: statuses.violated(),
+        inconclusive,
         violations,
-        left_out: statuses.left_out(),
+        notes: statuses.notes(),
         warnings: statuses.warnings(),
     })
 }
@@ -160,19 +174,25 @@ async fn drive<W: Workload>(
     context: Context<W::Op>,
     nemesis: &mut Nemesis<'_, W::Op>,
     mut rng: Rng,
-    time: Duration,
+    round: Round<'_>,
 ) -> Result<(), Stop> {
     let statuses = context.statuses.clone();
-    // Without a fault so far, there is nothing to recover from.
-    let before_faults =
-        |stop| if let Stop::Violated(RECOVERS, why) = stop { Stop::Inconclusive(why) } else { stop };
+    // The round ends with nothing played, so it does not pass even if the user has accepted this failure.
+    let before_faults = |stop| match stop {
+        Stop::Violated(RECOVERS, why) => {
+            statuses.violate(SERVES, why.clone());
+            Stop::Inconclusive(why)
+        }
+        stop => stop,
+    };
     let workload = W::start(context, rng.fork(), nemesis).await.map_err(before_faults)?;
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
     nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
 
-    schedule::run(&workload, nemesis, &statuses, rng.fork(), Instant::now() + time).await?;
+    schedule::run(&workload, nemesis, &statuses, rng.fork(), round.turns, Instant::now() + round.time)
+        .await?;
 
-    nemesis.until("the cluster to recover", async || workload.health().await).await?;
+    workload.await_health(nemesis).await?;
     let since = Instant::now();
     nemesis
         .until("all clients to be served again", async || statuses.stalled_since(since).map_or(Ok(()), Err))
@@ -187,13 +207,13 @@ async fn drive<W: Workload>(
 /// What the seed draws for a new cluster.
 struct Shape {
     ids: Vec<i32>,
-    brokers_alone: Vec<i32>,
+    non_voters: Vec<i32>,
     settings: BTreeMap<String, String>,
 }
 
 fn draw<W: Workload>(
     launch: &Launch,
-    round: Round,
+    round: Round<'_>,
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Shape, Fault> {
@@ -211,45 +231,45 @@ fn draw<W: Workload>(
         }
     }
     let ids: Vec<i32> = (1..).take(size).collect();
-    // Beside three voters, brokers can fail without the quorum, and follow it as observers.
-    let has_roles = launch.has_roles() && rng.bool();
-    let brokers_alone: Vec<i32> = ids.iter().copied().skip(3).filter(|_| has_roles).collect();
-    Ok(Shape { ids, brokers_alone, settings })
+    // Beside three voters, nodes can fail without the quorum, and follow it as observers.
+    let has_roles = (launch.has_roles() || launch.has_observers()) && rng.bool();
+    let non_voters: Vec<i32> = ids.iter().copied().skip(3).filter(|_| has_roles).collect();
+    Ok(Shape { ids, non_voters, settings })
 }
 
 async fn simulate_cluster<W: Workload>(
     servers: &Simulated,
-    round: Round,
+    round: Round<'_>,
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Cluster, Fault> {
-    let Shape { ids, brokers_alone, settings } = draw::<W>(&servers.launch, round, rng, statuses)?;
-    let nodes = SimulatedNodes::launch(servers, &ids, &brokers_alone, &settings).await?;
+    let Shape { ids, non_voters, settings } = draw::<W>(&servers.launch, round, rng, statuses)?;
+    let nodes = SimulatedNodes::launch(servers, &ids, &non_voters, &settings).await?;
     Ok(Cluster {
         addresses: nodes.addresses(),
         nodes: Some(Servers::Simulated(Box::new(nodes))),
         can: servers.capabilities(),
         ids: ids.iter().map(|id| (*id, *id)).collect(),
         settings,
-        brokers_alone: brokers_alone.len(),
+        non_voters: non_voters.len(),
     })
 }
 
 fn launch_cluster<W: Workload>(
     runtime: &Runtime,
     launch: &Arc<Launch>,
-    round: Round,
+    round: Round<'_>,
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Cluster, Fault> {
-    let Shape { ids, brokers_alone, settings } = draw::<W>(launch, round, rng, statuses)?;
+    let Shape { ids, non_voters, settings } = draw::<W>(launch, round, rng, statuses)?;
     let starter = Starter::new(Arc::clone(launch))?;
     let start = |settings: &BTreeMap<String, String>| {
         // Only proxies can hold single messages.
         let plan = starter.plan(&ids, settings);
         let plan = Plan {
             method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
-            brokers_alone: brokers_alone.clone(),
+            non_voters: non_voters.clone(),
             ..plan
         };
         starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
@@ -268,7 +288,7 @@ fn launch_cluster<W: Workload>(
             cluster
         }
     };
-    Ok(Cluster { can: starter.capabilities(), brokers_alone: brokers_alone.len(), ..cluster })
+    Ok(Cluster { can: starter.capabilities(), non_voters: non_voters.len(), ..cluster })
 }
 
 fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Protocol;
@@ -15,13 +15,15 @@ use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadRe
 
 use super::recorder::lock;
 use super::round::{self, Played, Round};
-use super::{Clusters, Stop, Workload};
+use super::{Clusters, Workload};
 
 /// How long faults are injected by default.
 const TIME: Duration = Duration::from_secs(80);
 
-/// The longest round where several clusters run at once, and where a cluster is costly.
-pub(crate) const ROUND: Duration = Duration::from_secs(40);
+/// The longest round in simulation, where several real clusters run at once, and where a cluster is costly.
+/// Starting and ending a real cluster takes longer than a short round.
+pub(crate) const SIMULATED_ROUND: Duration = Duration::from_secs(40);
+const ROUND: Duration = TIME;
 const LONG_ROUND: Duration = Duration::from_secs(180);
 
 /// How long someone else's cluster is under load by default.
@@ -33,7 +35,7 @@ struct Judged {
     nodes: usize,
     operations: usize,
     faults: usize,
-    left_out: BTreeSet<String>,
+    notes: BTreeSet<String>,
     warnings: BTreeMap<&'static str, String>,
 }
 
@@ -44,7 +46,7 @@ struct Totals {
     sizes: Vec<(u64, usize)>,
     operations: usize,
     faults: usize,
-    left_out: BTreeSet<String>,
+    notes: BTreeSet<String>,
     /// One for each clause, and for each kind of cycle.
     warnings: BTreeMap<&'static str, String>,
     /// Why a cluster did not start.
@@ -60,18 +62,25 @@ pub(super) fn run<W: Workload>(
         Clusters::Launched(launch) => {
             (launch.name(), TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
         }
-        Clusters::Simulated(_) => ("reference", ROUND * W::SIMULATED_CLUSTERS, request.at_once),
+        Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
     let time = request.options.time.unwrap_or(time);
     let is_simulated = matches!(clusters, Clusters::Simulated(_));
     let is_cheap = is_simulated || at_once > 1;
-    let in_turn = time.div_duration_f64(if is_cheap { ROUND } else { LONG_ROUND }).ceil().max(1.0);
+    let longest = match is_cheap {
+        true if is_simulated => SIMULATED_ROUND,
+        true => ROUND,
+        false => LONG_ROUND,
+    };
+    let in_turn = time.div_duration_f64(longest).ceil().max(1.0);
+    let turns = AtomicUsize::new(fastrand::Rng::with_seed(request.seed).usize(..1000));
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,
         time: time.div_f64(in_turn),
         slowdown: if is_cheap { 1 } else { 2 },
+        turns: (!is_simulated).then_some(&turns),
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.
     let count = (in_turn as u64).saturating_mul(if is_simulated { 1 } else { at_once as u64 });
@@ -89,13 +98,16 @@ pub(super) fn run<W: Workload>(
             }
             let judged =
                 played.map(|played| Judge { request, name, protocol: W::Op::NAME, seed }.check(played));
-            let passed = judged
-                .as_ref()
-                .is_ok_and(|Judged { report, .. }| report.failure.is_none() && report.inconclusive.is_none());
+            let report = judged.as_ref().ok().map(|judged| &judged.report);
+            let needed = match report.map(|report| (&report.failure, &report.inconclusive)) {
+                Some((None, None)) => count,
+                _ if is_simulated => number + 1,
+                // Those that have begun may still find a violation.
+                Some((None, Some(_))) => next.load(Relaxed),
+                _ => 0,
+            };
+            end.fetch_min(needed, Relaxed);
             lock(&results).push((number, judged));
-            if !passed {
-                end.fetch_min(if is_simulated { number + 1 } else { 0 }, Relaxed);
-            }
         }
     };
     let panicked = std::thread::scope(|scope| {
@@ -122,11 +134,11 @@ pub(super) fn run<W: Workload>(
 
 impl Totals {
     fn add(&mut self, number: u64, judged: Judged) {
-        let Judged { report, nodes, operations, faults, left_out, warnings } = judged;
+        let Judged { report, nodes, operations, faults, notes, warnings } = judged;
         self.sizes.push((number, nodes));
         self.operations += operations;
         self.faults += faults;
-        self.left_out.extend(left_out);
+        self.notes.extend(notes);
         self.warnings.extend(warnings);
         // The first failure ends the other rounds, which then have nothing to add.
         if self.report.failure.is_none() && (report.failure.is_some() || self.report.inconclusive.is_none()) {
@@ -151,7 +163,7 @@ impl Totals {
         self.report.title =
             format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
         self.report.notes.extend(self.warnings.into_values());
-        self.report.notes.extend(self.left_out.iter().map(|what| format!("left out: {what}")));
+        self.report.notes.extend(self.notes);
         Ok(self.report)
     }
 }
@@ -172,7 +184,7 @@ impl Judge<'_> {
             nodes: played.nodes,
             operations: played.history.len() - played.faults,
             faults: played.faults,
-            left_out: played.left_out,
+            notes: played.notes,
             warnings: findings
                 .warnings
                 .iter()
@@ -206,31 +218,24 @@ impl Judge<'_> {
                 .extend(violation.messages.iter().map(|(_, message)| format!("\n{:8} {message}", "")));
             Some(failure)
         });
-        match (anomaly, &played.stop) {
-            (None, _) if between_nodes.is_some() => report.failure = between_nodes,
-            (Some(anomaly), _) => {
-                report.failure =
-                    violated(anomaly.clause, &anomaly.found, &anomaly.expected).map(|mut failure| {
-                        failure.operations = played.history.listing(anomaly);
-                        failure.story =
-                            Some(played.history.story(anomaly, self.name, &observer.repeat(self.seed)));
-                        failure
-                    });
-            }
-            (None, Some(Stop::Violated((clause, expected), found))) => {
-                report.failure = violated(clause, found, expected)
-            }
-            (None, Some(Stop::Inconclusive(why))) => {
-                report.inconclusive = Some(format!("seed {}: {why}", self.seed))
-            }
-            // A known anomaly may keep records from being read.
-            (None, None) if findings.anomalies.is_empty() => {
+        let in_history = anomaly.and_then(|anomaly| {
+            let mut failure = violated(anomaly.clause, &anomaly.found, &anomaly.expected)?;
+            failure.operations = played.history.listing(anomaly);
+            failure.story = Some(played.history.story(anomaly, self.name, &observer.repeat(self.seed)));
+            Some(failure)
+        });
+        let unrecorded = || {
+            played.violated.iter().find_map(|((clause, expected), found)| violated(clause, found, expected))
+        };
+        report.failure = in_history.or(between_nodes).or_else(unrecorded);
+        match (&report.failure, &played.inconclusive) {
+            (Some(first), _) => report.notes.extend(self.other_findings(first, &findings.anomalies, played)),
+            (None, Some(why)) => report.inconclusive = Some(format!("seed {}: {why}", self.seed)),
+            // A known violation may keep records from being read.
+            (None, None) if findings.anomalies.is_empty() && played.violated.is_empty() => {
                 report.inconclusive = findings.unverified.first().cloned()
             }
             (None, None) => {}
-        }
-        if let Some(first) = anomaly {
-            report.notes.extend(self.other_findings(first, &findings.anomalies, played.stop.as_ref()));
         }
         // A round that another's failure ended shows nothing.
         let is_cut_short = report.inconclusive.as_ref().is_some_and(|why| why.ends_with("interrupted"))
@@ -246,23 +251,22 @@ impl Judge<'_> {
         report
     }
 
-    /// One line for each other clause that the round violated.
-    fn other_findings(&self, first: &Anomaly, all: &[Anomaly], stop: Option<&Stop>) -> Vec<String> {
-        let stop = stop.and_then(|stop| match stop {
-            Stop::Violated((clause, _), found) => {
-                Some((*clause, found.lines().next()?.trim_end_matches(" Its last lines:")))
-            }
-            Stop::Inconclusive(_) => None,
-        });
-        let mut clauses = BTreeSet::from([first.clause]);
-        let later = all.iter().skip_while(|anomaly| *anomaly != first);
-        later
-            .map(|anomaly| (anomaly.clause, anomaly.found.as_str()))
-            .chain(stop)
-            .filter(|(clause, found)| {
-                clauses.insert(clause) && !self.request.observer.is_known(clause, found)
+    /// One line for each other clause that the round violated, and for each other script that failed.
+    fn other_findings(&self, first: &WorkloadFailure, anomalies: &[Anomaly], played: &Played) -> Vec<String> {
+        let is_new = |&(clause, found): &(&str, &str)| {
+            found != first.found && !self.request.observer.is_known(clause, found)
+        };
+        let mut clauses = BTreeSet::from([first.clause.as_str()]);
+        let recorded = anomalies.iter().map(|anomaly| (anomaly.clause, anomaly.found.as_str()));
+        let unrecorded = played.violated.iter().map(|((clause, _), found)| (*clause, found.as_str()));
+        recorded
+            .filter(is_new)
+            .filter(|(clause, _)| clauses.insert(clause))
+            .chain(unrecorded.filter(is_new))
+            .map(|(clause, found)| {
+                let line = found.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:");
+                format!("also violates {clause}: {line}")
             })
-            .map(|(clause, found)| format!("also violates {clause}: {found}"))
             .collect()
     }
 

@@ -1,5 +1,6 @@
 //! Draws sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -64,6 +65,8 @@ enum Sequence {
     LastReplica,
     /// All nodes die at once.
     Outage,
+    /// A node, or each of them, dies in the middle of a write to each log.
+    TornWrite,
     /// Random links are cut.
     Partition,
     /// A node stops cleanly.
@@ -87,6 +90,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::UnheardFollower, 3, &[Links], 2),
     (Sequence::LastReplica, 2, &[Processes], 1),
     (Sequence::Outage, 1, &[Processes], 1),
+    (Sequence::TornWrite, 1, &[Processes], 1),
     (Sequence::Partition, 2, &[Links], 2),
     (Sequence::CleanRestart, 1, &[GracefulStop], 1),
     (Sequence::LostDisk, 3, &[LostDisks], 1),
@@ -98,14 +102,19 @@ struct Schedule<'a, 'n, W: Workload> {
     nemesis: &'a mut Nemesis<'n, W::Op>,
     statuses: &'a Statuses,
     rng: Rng,
+    turns: Option<&'a AtomicUsize>,
 }
 
 /// Injects faults until `end`, and leaves none in effect.
+///
+/// A run has time for each rule for messages about once, and random draws would miss a third of them. So its clusters take the rules in
+/// `turns`, unless they are simulated and must depend only on their seeds.
 pub(super) async fn run<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
     statuses: &Statuses,
     rng: Rng,
+    turns: Option<&AtomicUsize>,
     end: Instant,
 ) -> Result<(), Stop> {
     let size = nemesis.all().len();
@@ -114,7 +123,7 @@ pub(super) async fn run<W: Workload>(
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
     let possible: Vec<Sequence> =
         possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).collect();
-    let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng }, Vec::new());
+    let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng, turns }, Vec::new());
     while Instant::now() < end {
         // Drawing without replacement gives a short round every kind of sequence.
         if next.is_empty() {
@@ -168,7 +177,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     /// Clears the rules for messages. No other fault may be in effect.
     async fn await_health(&mut self) -> Result<(), Stop> {
         self.nemesis.release();
-        self.nemesis.until("the cluster to recover", async || self.workload.health().await).await
+        self.workload.await_health(self.nemesis).await
     }
 
     /// Waits until another node has the role, if the others are a majority. Returns that node.
@@ -276,7 +285,11 @@ impl<W: Workload> Schedule<'_, '_, W> {
     async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
         let rules: Vec<_> =
             W::MESSAGE_FAULTS.iter().filter(|(_, cause)| self.workload.sends(*cause)).collect();
-        let Some(&(rule, cause)) = self.rng.choice(rules) else { return Ok(()) };
+        let rule = match self.turns {
+            Some(turns) => turns.fetch_add(1, Relaxed).checked_rem(rules.len()).map(|place| rules[place]),
+            None => self.rng.choice(rules),
+        };
+        let Some(&(rule, cause)) = rule else { return Ok(()) };
         self.set_rule(rule, leader, follower)?;
         match cause {
             Cause::Always | Cause::Transactions => {}
@@ -426,6 +439,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.wait(400).await?;
                     self.nemesis.start(&[node])?;
                 }
+            }
+            // A node that has not yet opened its logs could still have the mark of a clean shutdown.
+            Sequence::TornWrite => {
+                self.await_health().await?;
+                let nodes = if self.rng.bool() { all } else { vec![leader] };
+                self.nemesis.kill_while_writing(&nodes, &mut self.rng)?;
             }
             Sequence::Partition => {
                 match self.rng.u8(..3) {

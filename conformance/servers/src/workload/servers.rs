@@ -7,6 +7,7 @@ use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_proxy::Messages;
 
+use super::torn;
 use crate::faults::Injection;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
@@ -41,6 +42,14 @@ impl Servers {
         match self {
             Self::Launched(nodes) => nodes.stop_within(node, time),
             Self::Simulated(nodes) => nodes.stop_within(node, time).await,
+        }
+    }
+
+    /// Tears the logs of a node that is down. Returns how many there were.
+    pub(super) fn tear(&mut self, node: Node, rng: &mut fastrand::Rng) -> std::io::Result<usize> {
+        match self {
+            Self::Launched(nodes) => torn::tear(&nodes.directory(node), rng),
+            Self::Simulated(nodes) => nodes.disk(node).map_or(Ok(0), |disk| torn::tear(disk, rng)),
         }
     }
 

@@ -7,6 +7,7 @@ use highwater_conformance_history::Anomaly;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use super::Requirement;
 use super::recorder::lock;
 
 #[derive(Debug, Default)]
@@ -20,8 +21,9 @@ struct Shared {
     clients: BTreeMap<String, Status>,
     /// The clients that have ever succeeded, also those that have ended.
     served: BTreeSet<String>,
-    left_out: BTreeSet<String>,
+    notes: BTreeSet<String>,
     warnings: Vec<Anomaly>,
+    violated: Vec<(Requirement, String)>,
     panic: Option<String>,
 }
 
@@ -80,11 +82,16 @@ impl Statuses {
 
     /// Notes something that the workload does without, such as `groups: the broker has no JoinGroup`.
     pub(super) fn leave_out(&self, what: String) {
-        lock(&self.0).left_out.insert(what);
+        self.note(format!("left out: {what}"));
     }
 
-    pub(super) fn left_out(&self) -> BTreeSet<String> {
-        lock(&self.0).left_out.clone()
+    /// Adds a line to the report.
+    pub(super) fn note(&self, line: String) {
+        lock(&self.0).notes.insert(line);
+    }
+
+    pub(super) fn notes(&self) -> BTreeSet<String> {
+        lock(&self.0).notes.clone()
     }
 
     /// Notes an anomaly that the history does not show, and that Kafka has too.
@@ -94,6 +101,15 @@ impl Statuses {
 
     pub(super) fn warnings(&self) -> Vec<Anomaly> {
         lock(&self.0).warnings.clone()
+    }
+
+    /// Notes a violation that the history does not show, and after which the round goes on.
+    pub(super) fn violate(&self, requirement: Requirement, found: String) {
+        lock(&self.0).violated.push((requirement, found));
+    }
+
+    pub(super) fn violated(&self) -> Vec<(Requirement, String)> {
+        lock(&self.0).violated.clone()
     }
 
     pub(super) fn panic(&self) -> Option<String> {

@@ -184,11 +184,11 @@ impl Admin {
     }
 }
 
-/// Changes settings of the partition's topic.
-pub(super) async fn alter_configs(
+/// Changes settings of a topic, without recording that.
+pub(super) async fn set_configs(
     client: &mut Client,
     node: Node,
-    partition: &Partition,
+    topic: highwater_wire::Str,
     config: &[(&str, String)],
 ) -> Result<(), Failure> {
     let set = |(key, value): &(&str, String)| AlterableConfig {
@@ -198,16 +198,25 @@ pub(super) async fn alter_configs(
     };
     let resources = vec![AlterConfigsResource {
         resource_type: TOPIC,
-        resource_name: partition.name.clone(),
+        resource_name: topic,
         configs: config.iter().map(set).collect(),
     }];
-    let config = config.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
-    let pending = client
-        .begin(node, Op::AlterConfigs(Topic { topic: partition.topic.clone(), partitions: None, config }));
     let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let result = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await.and_then(|response| {
-        check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
-    });
+    let response = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await?;
+    check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+}
+
+/// Changes settings of the partition's topic.
+pub(super) async fn alter_configs(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    config: &[(&str, String)],
+) -> Result<(), Failure> {
+    let recorded = config.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
+    let op = Topic { topic: partition.topic.clone(), partitions: None, config: recorded };
+    let pending = client.begin(node, Op::AlterConfigs(op));
+    let result = set_configs(client, node, partition.name.clone(), config).await;
     record(pending, &result, |_, ()| {});
     result
 }

@@ -20,7 +20,7 @@ use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
-    reassignments, retention, scripts, settling, transactions,
+    reassignments, retention, scripts, settling, strict_offsets, transactions,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -50,6 +50,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     let (mut client, partitions) = (kafka.client("final"), kafka.partitions.to_vec());
     client.reads_committed = kafka.shared.support().transactions;
     let mut ending = Ending { kafka, nemesis, client, partitions, led: BTreeSet::new() };
+    strict_offsets::end(&ending.kafka, ending.nemesis).await?;
     reassignments::finish(&ending.kafka, ending.nemesis).await?;
     ending.kafka.move_leaders().await;
     settling::run(&ending.kafka, ending.nemesis).await?;

@@ -6,7 +6,7 @@ use highwater_conformance_suite::targets::Capability;
 
 use super::{Kafka, view};
 use crate::workload::recorder::lock;
-use crate::workload::{FAILS_OVER, Nemesis, Stop};
+use crate::workload::{FAILS_OVER, Nemesis, Stop, Workload};
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let all = nemesis.all();

@@ -20,6 +20,7 @@ mod retention;
 mod scripts;
 mod sessions;
 mod settling;
+mod strict_offsets;
 mod support;
 mod topics;
 mod transactions;
@@ -51,6 +52,9 @@ use view::{OFFSETS_TOPIC, View};
 const GROUPS: usize = 2;
 const MEMBERS: usize = 3;
 
+/// The size limit of KIP-848 groups. Crashed members count until their sessions end, and must not fill one.
+const MEMBERS_MAX: usize = 40;
+
 /// The number of one more group, whose only member does little but send heartbeats.
 const IDLE_GROUP: usize = GROUPS + 1;
 
@@ -66,6 +70,7 @@ const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
+const GROUP_SIZE: &str = "group.consumer.max.size";
 const AUTO_CREATION: &str = "auto.create.topics.enable";
 const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
 
@@ -86,6 +91,8 @@ struct Shared {
     is_ending: AtomicBool,
     /// Set when the last member of [`CONSUMER_GROUP`] is to subscribe to the idle topic too.
     adds_topic: AtomicBool,
+    /// See [`strict_offsets`].
+    has_strict_offsets: AtomicBool,
     support: OnceLock<Support>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
@@ -116,10 +123,6 @@ pub(super) struct Kafka {
 impl Kafka {
     fn client(&self, name: &str) -> Client {
         Client::new(name, &self.shared, Rng::with_seed(self.rng.get_seed()))
-    }
-
-    async fn await_health(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        nemesis.until("the cluster to recover", async || self.health().await).await
     }
 
     fn spawn<F: Future<Output = ()> + Send + 'static>(
@@ -321,6 +324,7 @@ impl Workload for Kafka {
             ("group.initial.rebalance.delay.ms", one_of(&[0, 100])),
             ("replica.fetch.response.max.bytes", one_of(&[8192, 10 << 20, 10 << 20])),
             (AUTO_CREATION, "true".to_owned()),
+            (GROUP_SIZE, MEMBERS_MAX.to_string()),
         ]
     }
 
@@ -334,6 +338,7 @@ impl Workload for Kafka {
             leaving: Mutex::default(),
             is_ending: AtomicBool::new(false),
             adds_topic: AtomicBool::new(false),
+            has_strict_offsets: AtomicBool::new(false),
             support: OnceLock::new(),
             faults: Notify::new(),
         };
@@ -358,6 +363,7 @@ impl Workload for Kafka {
         kafka.shared.support.get_or_init(|| support);
         kafka.spawn_clients();
         reassignments::start(&mut kafka).await;
+        strict_offsets::begin(&mut kafka).await;
         Ok(kafka)
     }
 
@@ -377,7 +383,8 @@ impl Workload for Kafka {
         let has_coordinators = view.topic(OFFSETS_TOPIC).is_some_and(|topic| {
             topic.partitions.keys().all(|index| view.survives(OFFSETS_TOPIC, *index, lost))
         });
-        let committers = (1..=STANDALONE_GROUPS).filter(|_| has_coordinators).map(commits::committer);
+        let can_commit = has_coordinators && !self.shared.has_strict_offsets.load(Relaxed);
+        let committers = (1..=STANDALONE_GROUPS).filter(|_| can_commit).map(commits::committer);
         producers.map(|(name, _)| name).chain(committers).collect()
     }
 

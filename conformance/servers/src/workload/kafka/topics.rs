@@ -36,7 +36,7 @@ pub(super) const IDLE: &str = "idle";
 pub(super) const MIN_ISR_1: &str = "min-isr-1";
 pub(super) const MIN_ISR_ALL: &str = "min-isr-all";
 
-const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 /// Settings under which a leader changes the batches that it appends.
 const REWRITING: [(&str, &str); 4] = [

@@ -18,7 +18,7 @@ const USERS: [(&str, &str); 2] =
 pub(super) const PASSWORD: &str = "secret";
 
 /// In the order of their bits.
-const PERMISSIONS: &str = "rwcda";
+pub(super) const PERMISSIONS: &str = "rwcda";
 
 /// How long a name or label from a server may be.
 const TEXT_MAX: usize = 200;
@@ -48,7 +48,8 @@ fn note_data(call: &mut Call, bytes: Option<Vec<u8>>) {
     (call.size, call.data) = ((size != label.len()).then_some(size as i32), Some(label));
 }
 
-fn acl(call: &Call) -> Vec<Acl> {
+/// Parses `SCHEME:ID:PERMISSIONS,…`. The names of [`USERS`] get their hashes.
+pub(super) fn parse_acl(text: &str) -> Vec<Acl> {
     let entry = |entry: &str| {
         let ((scheme, name), letters) =
             entry.rsplit_once(':').and_then(|it| Some((it.0.split_once(':')?, it.1)))?;
@@ -59,7 +60,11 @@ fn acl(call: &Call) -> Vec<Acl> {
             id: Id { scheme: scheme.to_owned(), id: name.to_owned() + &hash.unwrap_or_default() },
         })
     };
-    call.acl.as_deref().map_or_else(Acl::open, |text| text.split(',').filter_map(entry).collect())
+    text.split(',').filter_map(entry).collect()
+}
+
+fn acl(call: &Call) -> Vec<Acl> {
+    call.acl.as_deref().map_or_else(Acl::open, parse_acl)
 }
 
 fn acl_text(acl: &[Acl]) -> String {

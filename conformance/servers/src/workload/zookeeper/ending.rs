@@ -5,11 +5,11 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
-use tokio::time::Instant;
 
 use super::requests::{on, sync, with_stat};
 use super::session::Reply;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
+use crate::workload::Requirement;
 
 /// How many reads are in flight at once.
 const BATCH: usize = 64;
@@ -17,8 +17,10 @@ const BATCH: usize = 64;
 /// Far more znodes than the workload makes.
 const ZNODES_MAX: usize = 50_000;
 
-/// Long enough for the checks to tell that a session with the longest timeout does not expire.
-const EXPIRY: Duration = Duration::from_secs(35);
+const EXPIRES: Requirement = (
+    "coordination/session/4",
+    "that a silent session expires in an ensemble without faults, and its ephemeral znodes with it",
+);
 
 /// A znode, and the session that owns it.
 type Znode = (String, i64);
@@ -93,40 +95,35 @@ impl ZooKeeper {
         Ok(())
     }
 
-    /// Keeps writing until no server has an ephemeral znode of another session. Returns one that stays.
-    async fn await_expiry(
-        &mut self,
-        nemesis: &mut Nemesis<'_, Op>,
-        znodes: Vec<Znode>,
-    ) -> Result<Option<String>, Stop> {
+    /// Keeps writing until no server has an ephemeral znode of another session.
+    async fn await_expiry(&mut self, nemesis: &mut Nemesis<'_, Op>, znodes: Vec<Znode>) -> Result<(), Stop> {
         let own = self.session.id();
         let is_left = |(path, owner): &Znode| *owner != 0 && Some(*owner) != own && !path.contains("/boxes/");
         let all: Vec<String> =
             znodes.into_iter().filter(is_left).map(|(path, _)| path).take(4 * BATCH).collect();
-        let (end, mut stays) = (Instant::now() + EXPIRY, None);
         for node in nemesis.all() {
             let mut left = all.clone();
-            while !left.is_empty() {
+            let are_gone = async || {
                 let reads = left.iter().map(|path| Op::Exists(on(path)));
                 let ops = [self.requests.blind_write()].into_iter().chain(reads).collect();
-                if let Ok(replies) = self.session.call_on(node, ops).await {
-                    let kept = replies.iter().skip(1).filter(|reply| !reply.is_missing());
-                    left = kept.filter_map(|reply| Some(reply.op.call()?.path.clone())).collect();
-                }
-                if Instant::now() >= end {
-                    break;
-                }
-                nemesis.sleep(Duration::from_millis(if left.is_empty() { 0 } else { 100 })).await?;
-            }
-            stays = stays.or(left.pop());
+                let replies = self.session.call_on(node, ops).await?;
+                let kept = replies.iter().skip(1).filter(|reply| !reply.is_missing());
+                left = kept.filter_map(|reply| Some(reply.op.call()?.path.clone())).collect();
+                left.first().map_or(Ok(()), |path| Err(format!("n{node} still has {path}")))
+            };
+            nemesis.require(EXPIRES, "the abandoned sessions to expire", are_gone).await?;
         }
-        Ok(stays)
+        Ok(())
     }
 
-    /// Restarts the other servers, so that this one is the most recent of a quorum. Among an even number of servers, another may be
+    fn other_voters(&self, node: Node) -> Vec<Node> {
+        self.context.nodes().into_iter().take(self.context.voters).filter(|other| *other != node).collect()
+    }
+
+    /// Restarts the other voters, so that this one is the most recent of a quorum. Among an even number of servers, another may be
     /// as recent and win by its id.
     async fn make_leader(&mut self, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
-        let (mut others, leader) = (nemesis.others(node), self.leaders().into_values().next());
+        let (mut others, leader) = (self.other_voters(node), self.leaders().into_values().next());
         others.sort_by_key(|other| (Some(*other) != leader, *other));
         let behind = others.split_off(others.len().div_ceil(2));
         for other in behind.iter() {
@@ -138,7 +135,7 @@ impl ZooKeeper {
             nemesis.stop(*other).await?;
         }
         // If these are one short of a quorum, the one with the lowest id joins them.
-        let fills = others.iter().min().filter(|_| nemesis.all().len().is_multiple_of(2));
+        let fills = others.iter().min().filter(|_| self.context.voters.is_multiple_of(2));
         nemesis.start(&behind.iter().chain(fills).copied().collect::<Vec<_>>())?;
         let write = async || self.session.call_on(node, vec![self.requests.blind_write()]).await;
         nemesis.until("a write after a change of leader", write).await?;
@@ -149,7 +146,7 @@ impl ZooKeeper {
         let all = nemesis.all();
         // Restarts would repair what is wrong only in a server's memory.
         let znodes = self.read_trees(nemesis, &all).await?;
-        let stays = self.await_expiry(nemesis, znodes).await?;
+        self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
             self.fill_buffers(nemesis).await?;
         }
@@ -157,9 +154,9 @@ impl ZooKeeper {
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.
         let create = async || self.session.call_on(all[0], vec![self.requests.member()]).await;
         nemesis.until("an ephemeral znode", create).await?;
-        if nemesis.can(Capability::Processes) && stays.is_none() {
+        if nemesis.can(Capability::Processes) {
             let first = self.leaders().into_values().next().unwrap_or(all[0]);
-            for node in nemesis.others(first) {
+            for node in self.other_voters(first) {
                 self.make_leader(nemesis, node).await?;
                 self.read_trees(nemesis, &[node]).await?;
                 nemesis.until("the restarted servers", async || self.health().await).await?;
@@ -184,12 +181,6 @@ impl ZooKeeper {
             }
         }
         self.session.close().await;
-        stays.map_or(Ok(()), |path| {
-            let why = "the servers were too slow to tell whether its session should have expired";
-            Err(Stop::Inconclusive(format!(
-                "the ephemeral {path} stayed for {} s, but {why}",
-                EXPIRY.as_secs()
-            )))
-        })
+        Ok(())
     }
 }

@@ -9,6 +9,7 @@ mod codec;
 mod connection;
 mod ending;
 mod requests;
+mod scripts;
 mod session;
 
 use std::collections::BTreeMap;
@@ -41,6 +42,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the clients may take to close their sessions.
 const CLOSING: Duration = Duration::from_secs(30);
+
+/// The setting for the user who may do anything, and `super` with the usual password.
+const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";
+const SUPER_USER: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
 /// The last zxid of each server that says that it leads.
 type Leaders = Arc<Mutex<BTreeMap<Node, i64>>>;
@@ -89,8 +94,8 @@ impl Workload for ZooKeeper {
 
     const MESSAGE_FAULTS: &[(&str, Cause)] = &[
         // A follower serves old data, or the leader commits with a bare quorum.
-        ("hold COMMIT to FOLLOWER_NODE", Cause::Always),
-        ("delay 300ms all PROPOSAL,COMMIT to FOLLOWER_NODE", Cause::Always),
+        ("hold COMMIT,INFORM to FOLLOWER_NODE", Cause::Always),
+        ("delay 300ms all PROPOSAL,COMMIT,INFORM to FOLLOWER_NODE", Cause::Always),
         ("hold all PROPOSAL from LEADER_NODE", Cause::Always),
         ("hold all COMMIT from LEADER_NODE", Cause::Always),
         ("hold all ACK to LEADER_NODE", Cause::Always),
@@ -108,11 +113,11 @@ impl Workload for ZooKeeper {
     ];
 
     const SLOW_REPLICATION: &str = "delay 60ms all PROPOSAL,ACK";
-    const STALLED_FOLLOWER: &str = "hold all PROPOSAL to FOLLOWER_NODE";
+    const STALLED_FOLLOWER: &str = "hold all PROPOSAL,INFORM to FOLLOWER_NODE";
     const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
 
     fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
-        let choices: [(&str, &[&str]); 8] = [
+        let choices: [(&str, &[&str]); 9] = [
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
             ("snapCount", &["150", "150", "400", "1500", "100000"]),
             ("commitLogCount", &["5", "60", "500", "5000"]),
@@ -122,6 +127,7 @@ impl Workload for ZooKeeper {
             ("preAllocSize", &["1024", "2048"]),
             ("autopurge.purgeInterval", &["", "1"]),
             ("extendedTypesEnabled", &["", "true", "true"]),
+            (SUPER_DIGEST, &[SUPER_USER]),
             ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
         ];
         let drawn = choices.map(|(key, values)| (key, values[rng.usize(..values.len())].to_owned()));
@@ -243,6 +249,7 @@ impl Workload for ZooKeeper {
         }
         self.clients.iter().for_each(AbortHandle::abort);
         nemesis.recovered();
-        self.end(nemesis).await
+        self.end(nemesis).await?;
+        scripts::run(&mut self, nemesis).await
     }
 }

@@ -398,16 +398,16 @@ impl Session {
     }
 }
 
-fn write_request(out: &mut Vec<u8>, xid: i32, request: &Request) {
+pub(super) fn write_request(out: &mut Vec<u8>, xid: i32, request: &Request) {
     RequestHeader { xid, op: request.op().number() }.write(out);
     request.write(out);
 }
 
-fn read<R: Record>(bytes: &mut &[u8]) -> Result<R, Broken> {
+pub(super) fn read<R: Record>(bytes: &mut &[u8]) -> Result<R, Broken> {
     R::read(bytes).map_err(|error| Broken::Invalid(format!("a frame that cannot be decoded: {error}")))
 }
 
-async fn exchange<R: Record>(
+pub(super) async fn exchange<R: Record>(
     connection: &mut Connection,
     write: impl FnOnce(&mut Vec<u8>),
     deadline: Instant,

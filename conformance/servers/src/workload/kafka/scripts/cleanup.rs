@@ -1,15 +1,16 @@
 //! Scripts about retention, compaction and the expiry of producers. Old timestamps take the place of long waits.
 
-use highwater_conformance_history::kafka::{EARLIEST, LATEST};
+use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
 
 use super::records::{FILLER, batch_from, batch_of};
-use super::script::{End, HOUR_MS, Script, Stage, Step, eventually, needs, same, sleep_ms};
+use super::script::{HOUR_MS, Script, needs};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::RETENTION_INTERVAL;
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 /// Each segment takes two batches.
 const SEGMENTS: (&str, &str) = ("internal.segment.bytes", "1024");
@@ -174,4 +175,39 @@ pub(super) async fn producer_expiry(s: &mut Script) -> Step {
     open.end(s, false).await?;
     s.await_stable().await?;
     same("the committed keys", s.keys(true).await?.as_str(), "")
+}
+
+/// A segment rolls once a batch is more than `segment.ms` later than its first.
+pub(super) async fn segment_age(s: &mut Script) -> Step {
+    s.needs_setting(RETENTION_INTERVAL)?;
+    s.create_as(s.topic(1, 1, &[("segment.ms", HOUR), ("retention.ms", "-1")])).await?;
+    let first = now() - 10 * HOUR_MS;
+    for (offset, later) in (0..).zip([0, HOUR_MS, HOUR_MS + 1, 2 * HOUR_MS, 10 * HOUR_MS]) {
+        // The first batch's time must be found again.
+        if offset == 2 {
+            s.await_stage(Stage::Restarted).await?;
+        }
+        s.append(s.produce(batch_of("k", &[first + later])), offset).await?;
+    }
+    s.ok("retention.ms", s.alter(SET, "retention.ms", &(17 * HOUR_MS / 2).to_string())).await?;
+    s.await_start("the log start at the second segment", 2).await
+}
+
+/// `max.compaction.lag.ms` overrules `min.cleanable.dirty.ratio`. Lookups by time then find what is left.
+pub(super) async fn compaction_deadline(s: &mut Script) -> Step {
+    s.create_segmented(&[COMPACT[0], ("min.cleanable.dirty.ratio", "1")]).await?;
+    let first = now() - 2 * HOUR_MS;
+    for (offset, key) in (0..).zip(["a", "b", "a", "a", "c", "c"]) {
+        s.append(s.produce(batch_of(key, &[first + offset])), offset).await?;
+    }
+    let last = now();
+    s.append(s.produce(batch_of("d", &[last])), 6).await?;
+    sleep_ms(2 * INTERVAL_MS).await;
+    same("the keys below the dirty ratio", s.keys(false).await?.as_str(), "a b a a c c d")?;
+    s.ok("a deadline", s.alter(SET, "max.compaction.lag.ms", HOUR)).await?;
+    eventually!(s, "the keys after the deadline", s.keys(false).await?, "b a c d".to_owned());
+    for (time, offset) in [(first, 1), (first + 2, 3), (first + 4, 5), (MAX_TIMESTAMP, 6), (EARLIEST, 0)] {
+        same("an offset in a compacted log", s.offset(time).await?, offset)?;
+    }
+    same("the keys from a removed offset", s.keys_from(2, 1, false).await?.as_str(), "a c d")
 }

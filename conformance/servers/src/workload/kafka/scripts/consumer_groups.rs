@@ -11,10 +11,12 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{Member, SHORT_MS};
-use super::script::{LONG_MS, Script, Stage, Step, eventually, needs, same, sleep_ms, sorted};
+use super::script::{LONG_MS, Script, needs};
 use super::topics::SET;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::kafka::members::assigned;
+use crate::workload::kafka::{GROUP_SIZE, MEMBERS_MAX};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// The type of a group in requests about settings.
 const GROUP: i8 = 32;
@@ -146,6 +148,26 @@ impl Script {
             member.owned.clone_from(&member.assigned);
         }
         Ok(())
+    }
+
+    /// The classic member joins until each owns one of two partitions.
+    async fn share_with(&mut self, classic: &mut Member, new: &mut Consumer) -> Step {
+        eventually!(
+            self,
+            "how many partitions both members own",
+            {
+                classic.join(self).await?;
+                let own = assigned(self.ok("a classic member", classic.sync(&[])).await?.assignment);
+                new.owned.clone_from(&new.assigned);
+                (own.map(|all| all.len()), new.beat(self).await?)
+            },
+            (Some(1), 1)
+        );
+        Ok(())
+    }
+
+    pub(super) fn first_heartbeat(&self) -> Heartbeat {
+        Consumer::new(self, "first").full()
     }
 
     /// Its lists are sorted.
@@ -376,9 +398,9 @@ pub(super) async fn revocation_timeout(s: &mut Script) -> Step {
     let [mut slow, mut other] = ["a", "b"].map(|id| Consumer::new(s, id));
     slow.join.rebalance_timeout_ms = SHORT_MS.into();
     s.settle(&mut [&mut slow], &[2]).await?;
-    s.set_deadline(SHORT_MS.into());
+    s.attempt.set_deadline(SHORT_MS.into());
     s.settle(&mut [&mut slow, &mut other], &[1, 1]).await?;
-    s.end_deadline();
+    s.attempt.end_deadline();
     sleep_ms(u64::from(SHORT_MS) + 200).await;
     s.ok("leaving", other.bare(LEAVE)).await?;
     s.settle(&mut [&mut slow], &[2]).await?;
@@ -386,9 +408,9 @@ pub(super) async fn revocation_timeout(s: &mut Script) -> Step {
     s.await_stage(Stage::NodeLost).await?;
     other = Consumer::new(s, "c");
     other.beat(s).await?;
-    s.set_deadline(SHORT_MS.into());
+    s.attempt.set_deadline(SHORT_MS.into());
     eventually!(s, "the partitions that a member keeps", slow.beat(s).await?, 1);
-    s.end_deadline();
+    s.attempt.end_deadline();
     s.await_stage(Stage::Restarted).await?;
     s.until("a member that does not revoke", slow.full(), ErrorCode::UNKNOWN_MEMBER_ID).await?;
     s.settle(&mut [&mut other], &[2]).await
@@ -404,16 +426,7 @@ pub(super) async fn migration(s: &mut Script) -> Step {
         .await?;
     s.ok("a classic member that must revoke", classic.commit(s)).await?;
     let former = classic.clone();
-    eventually!(
-        s,
-        "how many partitions both members own",
-        {
-            classic.join(s).await?;
-            let own = assigned(s.ok("a classic member", classic.sync(&[])).await?.assignment);
-            (own.map(|all| all.len()), new.beat(s).await?)
-        },
-        (Some(1), 1)
-    );
+    s.share_with(&mut classic, &mut new).await?;
     s.settle(&mut [&mut new], &[1]).await?;
     s.restart_consumer_group().await?;
     s.ok("a classic member", classic.heartbeat()).await?;
@@ -424,4 +437,91 @@ pub(super) async fn migration(s: &mut Script) -> Step {
     classic.join_alone(s).await?;
     eventually!(s, "whether the group is classic again", s.is_listed("classic", "Stable").await?, true);
     same("the group's offsets", s.offsets().await?, vec![1])
+}
+
+/// `range` gives a member the same partitions of each topic. `uniform` balances unequal subscriptions.
+pub(super) async fn assignors(s: &mut Script) -> Step {
+    s.create_consumer_group(6).await?;
+    let mut second = s.other("second");
+    second.create_partitions(6).await?;
+    let [mut a, mut b, mut c] = ["a", "b", "c"].map(|id| {
+        let mut member = Consumer::new(s, id);
+        member.join.server_assignor = Some("range".into());
+        member.join.subscribed_topic_names = Some(vec![s.name.clone(), second.name.clone()]);
+        member
+    });
+    s.settle(&mut [&mut a, &mut b, &mut c], &[4, 4, 4]).await?;
+    for member in [&a, &b, &c] {
+        let indexes: BTreeSet<i32> = member.owned.iter().map(|it| it.1).collect();
+        same("how many partition numbers a member has", indexes.len(), 2)?;
+    }
+    s.ok("leaving", c.bare(LEAVE)).await?;
+    a.join.subscribed_topic_names = Some(vec![s.name.clone()]);
+    a.send(s, a.full()).await?;
+    s.settle(&mut [&mut a, &mut b], &[3, 9]).await?;
+    for member in [&mut a, &mut b] {
+        member.join.server_assignor = Some("uniform".into());
+        member.send(s, member.full()).await?;
+    }
+    // A new assignor alone need not start a rebalance. A third owner would leave Kafka more than one balanced result.
+    c = Consumer::new(s, "d");
+    c.join.subscribed_topic_names = Some(vec![s.other("missing").name]);
+    s.settle(&mut [&mut a, &mut b, &mut c], &[6, 6, 0]).await?;
+    same("whether a member has only its own topic", a.owned.iter().all(|it| it.0 == s.partition.id), true)
+}
+
+/// Classic members join, replace each other, expire and leave in a group that keeps the consumer protocol.
+pub(super) async fn classic_members(s: &mut Script) -> Step {
+    s.create_consumer_group(2).await?;
+    let mut new = Consumer::new(s, "");
+    s.version = Some(0);
+    let given = s.ok("no member id in version 0", new.full()).await?;
+    same(
+        "whether the coordinator gives a member id",
+        given.member_id.as_deref().is_some_and(|id| !id.is_empty()),
+        true,
+    )?;
+    (new.join.member_id, new.epoch) = (given.member_id.unwrap_or_default(), given.member_epoch);
+    new.send(s, new.full()).await?;
+    s.settle(&mut [&mut new], &[2]).await?;
+    s.version = Some(8);
+    s.gets("a version without member epochs", new.commit(s, new.epoch), ErrorCode::UNSUPPORTED_VERSION)
+        .await?;
+
+    let mut classic = Member::new(s, Some("instance"));
+    s.share_with(&mut classic, &mut new).await?;
+    let other = classic.clone().with(&["other"]);
+    s.gets("another protocol", other.sync(&[]), ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await?;
+    let mut stranger = Member::new(s, Some("stranger")).with(&["other"]);
+    s.gets("no common protocol", stranger.join.clone(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await?;
+    stranger = stranger.with(&["range"]);
+    stranger.join.protocol_type = "connect".into();
+    s.gets("another protocol type", stranger.join, ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await?;
+    let old = std::mem::replace(&mut classic, Member::new(s, Some("instance")));
+    s.share_with(&mut classic, &mut new).await?;
+    s.gets("a replaced member", old.heartbeat(), ErrorCode::FENCED_INSTANCE_ID).await?;
+    s.ok("a classic member", classic.leave()).await?;
+    s.settle(&mut [&mut new], &[2]).await?;
+
+    let mut silent = Member::new(s, Some("silent"));
+    silent.join.session_timeout_ms = SHORT_MS.into();
+    silent.join(s).await?;
+    eventually!(s, "the members after a classic session", s.describe_consumers().await?.members.len(), 1);
+    s.settle(&mut [&mut new], &[2]).await
+}
+
+pub(super) async fn full_group(s: &mut Script) -> Step {
+    s.needs_setting(GROUP_SIZE)?;
+    s.create_consumer_group(1).await?;
+    let mut members: Vec<_> =
+        (0..MEMBERS_MAX).map(|number| Consumer::new(s, &format!("m{number}"))).collect();
+    for member in &mut members {
+        member.beat(s).await?;
+    }
+    let (mut last, full) = (Consumer::new(s, "last"), ErrorCode::GROUP_MAX_SIZE_REACHED);
+    s.gets("a full group", last.full(), full).await?;
+    s.gets("a full group", Member::new(s, Some("instance")).join, full).await?;
+    members[0].beat(s).await?;
+    s.ok("leaving", members[1].bare(LEAVE)).await?;
+    last.beat(s).await.map(drop)
 }

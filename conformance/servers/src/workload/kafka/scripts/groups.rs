@@ -5,13 +5,14 @@ use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::leave_group::request::MemberIdentity;
 use highwater_wire::messages::sync_group::request::SyncGroupRequestAssignment;
 use highwater_wire::messages::{
-    DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
-    ListGroupsRequest, OffsetCommitRequest, SyncGroupRequest,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
+    JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, SyncGroupRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::script::{LONG_MS, Script, Stage, Step, eventually, same, sleep_ms, sorted};
+use super::script::{LONG_MS, Script};
 use crate::application::{PROTOCOL_TYPE, consumer_protocol};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// A timeout that a script waits for.
 pub(super) const SHORT_MS: u16 = 1500;
@@ -19,7 +20,7 @@ pub(super) const SHORT_MS: u16 = 1500;
 #[derive(Clone)]
 pub(super) struct Member {
     /// Has its ids, its timeouts and its protocols.
-    join: JoinGroupRequest,
+    pub(super) join: JoinGroupRequest,
     generation: i32,
     /// What the group's leader gives it.
     assignment: Bytes,
@@ -45,7 +46,7 @@ impl Member {
         Self { assignment: consumer_protocol(&[&s.name], Some(&[])), ..Self::new(s, None) }
     }
 
-    fn with(mut self, protocols: &[&str]) -> Self {
+    pub(super) fn with(mut self, protocols: &[&str]) -> Self {
         let protocol =
             |name: &&str| JoinGroupRequestProtocol { name: (*name).into(), metadata: self.metadata(name) };
         self.join.protocols = protocols.iter().map(protocol).collect();
@@ -147,7 +148,7 @@ impl Member {
 }
 
 impl Script {
-    fn describe_group(&self) -> DescribeGroupsRequest {
+    pub(super) fn describe_group(&self) -> DescribeGroupsRequest {
         DescribeGroupsRequest { groups: vec![self.name.clone()], ..Default::default() }
     }
 
@@ -156,6 +157,19 @@ impl Script {
         let request =
             ListGroupsRequest { types_filter: vec![kind.into()], states_filter: vec![state.into()] };
         Ok(self.ok("a type and a state", request).await?.groups.iter().any(|it| it.group_id == self.name))
+    }
+
+    async fn await_group(&mut self, state: &'static str, members: usize) -> Step {
+        eventually!(
+            self,
+            "the group's state and size",
+            {
+                let group = self.ok("a group", self.describe_group()).await?;
+                (group.group_state, group.members.len())
+            },
+            (Str::from_static(state), members)
+        );
+        Ok(())
     }
 
     /// The group must be stable with these members.
@@ -339,12 +353,12 @@ pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
         member.join.rebalance_timeout_ms = SHORT_MS.into();
         member
     });
-    s.set_deadline(SHORT_MS.into());
+    s.attempt.set_deadline(SHORT_MS.into());
     lasting.join_alone(s).await?;
     lasting.join_with(s, &mut dynamic, 0).await?;
     lasting.take_assignment(s, &[&lasting, &dynamic]).await?;
     dynamic.take_assignment(s, &[]).await?;
-    s.end_deadline();
+    s.attempt.end_deadline();
     sleep_ms(u64::from(SHORT_MS) + 200).await;
 
     s.await_stage(Stage::Restarted).await?;
@@ -367,18 +381,133 @@ pub(super) async fn session_timeout(s: &mut Script) -> Step {
     lasting.take_assignment(s, &[&lasting, &silent]).await?;
     silent = silent.with(&["other", "range"]);
     silent.join.session_timeout_ms = SHORT_MS.into();
-    s.set_deadline(SHORT_MS.into());
+    s.attempt.set_deadline(SHORT_MS.into());
     lasting.join_with(s, &mut silent, 0).await?;
     silent = silent.with(&["range"]);
     lasting.take_assignment(s, &[&lasting, &silent]).await?;
-    s.set_deadline(2 * u64::from(SHORT_MS));
+    s.attempt.set_deadline(2 * u64::from(SHORT_MS));
     let (joined, _) = lasting.join_with(s, &mut silent, u64::from(SHORT_MS) + 200).await?;
     same("the members after a long rebalance", joined.members.len(), 2)?;
     lasting.take_assignment(s, &[&lasting, &silent]).await?;
-    s.end_deadline();
+    s.attempt.end_deadline();
 
     s.await_stage(Stage::Restarted).await?;
     s.until("the rebalance after a session has ended", lasting.heartbeat(), ErrorCode::REBALANCE_IN_PROGRESS)
         .await?;
     lasting.join_alone(s).await
+}
+
+pub(super) async fn missing_group(s: &mut Script) -> Step {
+    s.create_partitions(1).await?;
+    let mut stranger = Member::new(s, None);
+    (stranger.join.member_id, stranger.generation) = ("stranger".into(), 1);
+    let mut unnamed = s.fork();
+    unnamed.name = Str::default();
+    for (s, code) in [(&mut *s, ErrorCode::UNKNOWN_MEMBER_ID), (&mut unnamed, ErrorCode::INVALID_GROUP_ID)] {
+        stranger.join.group_id = s.name.clone();
+        s.gets("no such group", stranger.join.clone(), code).await?;
+        s.gets("no such group", stranger.heartbeat(), code).await?;
+        s.gets("no such group", stranger.sync(&[]), code).await?;
+        s.gets("no such group", stranger.leave(), code).await?;
+    }
+    let join = Member::new(s, Some("instance")).with(&[]).join;
+    s.gets("no protocols", join, ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await.map(drop)
+}
+
+/// A JoinGroup or SyncGroup that waits gets its response when its member leaves or is replaced, or another rebalance begins.
+pub(super) async fn waiting_members(s: &mut Script) -> Step {
+    const PREPARING: &str = "PreparingRebalance";
+    s.create_group(1).await?;
+    let (mut leader, mut fork) = (Member::new(s, None), s.fork());
+    leader.join_alone(s).await?;
+    let instance = Member::new(s, Some("instance"));
+    let (mut second, mut third) = (instance.clone(), instance.clone());
+    let mut other = s.fork();
+    let mut watcher = s.fork();
+    let replaced = async {
+        fork.gets("a member that is replaced", instance.join.clone(), ErrorCode::FENCED_INSTANCE_ID).await?;
+        watcher.ok("a member that waits", instance.leave()).await
+    };
+    tokio::try_join!(replaced, async {
+        s.await_group(PREPARING, 2).await?;
+        other.gets("a member that leaves", instance.join.clone(), ErrorCode::UNKNOWN_MEMBER_ID).await
+    })?;
+    leader.join_alone(s).await?;
+
+    leader.join_with(s, &mut second, 0).await?;
+    s.await_group("CompletingRebalance", 2).await?;
+    // Another rebalance releases it, whether its SyncGroup has arrived or not.
+    let (step, code) = ("a leader that rejoins", ErrorCode::REBALANCE_IN_PROGRESS);
+    leader = leader.with(&["other", "range"]);
+    let rejoin = async {
+        fork.gets(step, second.sync(&[]), code).await?;
+        second.join(&mut fork).await
+    };
+    tokio::try_join!(rejoin, async {
+        sleep_ms(200).await;
+        leader.join(s).await
+    })?;
+    tokio::try_join!(
+        fork.gets("a member that is replaced", second.sync(&[]), ErrorCode::FENCED_INSTANCE_ID),
+        async {
+            sleep_ms(200).await;
+            third.join(&mut other).await
+        },
+        async {
+            s.await_group(PREPARING, 2).await?;
+            s.ok("the only member that has not rejoined", leader.leave()).await
+        }
+    )?;
+    third.take_assignment(s, &[&third]).await?;
+    s.has_members(&[&third]).await
+}
+
+/// A group of other clients than consumers, whose members vote on its protocol.
+pub(super) async fn other_protocol(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let mut members = [["a", "b", "c"], ["c", "b", "a"], ["d", "b", "a"]].map(|protocols| {
+        let mut member = Member::new(s, Some(protocols[0])).with(&protocols);
+        member.join.protocol_type = "connect".into();
+        member
+    });
+    let ([first, second, third], mut forks) = (&mut members, [s.fork(), s.fork()]);
+    same("the only member's protocol", first.join(s).await?.protocol_name.as_deref(), Some("a"))?;
+    let [one, other] = &mut forks;
+    let (joined, ..) = tokio::try_join!(second.join(one), third.join(other), async {
+        s.await_group("PreparingRebalance", 3).await?;
+        first.join(s).await
+    })?;
+    let found = (joined.protocol_type.as_deref(), joined.protocol_name.as_deref());
+    same("the protocol with the most votes", found, (Some("connect"), Some("b")))?;
+    let sync = SyncGroupRequest {
+        protocol_type: joined.protocol_type,
+        protocol_name: joined.protocol_name,
+        ..first.sync(&[])
+    };
+    s.ok("the leader", sync).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.gets("a group of other clients", s.delete_offset(), ErrorCode::NON_EMPTY_GROUP).await?;
+        s.await_group("Stable", 3).await?;
+        if s.client.shared.support().consumer_protocol {
+            let request =
+                ConsumerGroupDescribeRequest { group_ids: vec![s.name.clone()], ..Default::default() };
+            s.gets("a classic group", request, ErrorCode::GROUP_ID_NOT_FOUND).await?;
+            s.gets("a group of other clients", s.first_heartbeat(), ErrorCode::GROUP_ID_NOT_FOUND).await?;
+        }
+    }
+    let mut all = first.leave();
+    all.members.extend(
+        [third.leave(), Member::new(s, Some("stranger")).leave(), second.leave()]
+            .into_iter()
+            .flat_map(|it| it.members),
+    );
+    let codes: Vec<_> =
+        s.whole("four members", all).await?.members.iter().map(|it| ErrorCode(it.error_code)).collect();
+    same(
+        "the results of LeaveGroup",
+        codes,
+        vec![ErrorCode::NONE, ErrorCode::NONE, ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::NONE],
+    )?;
+    s.await_group("Empty", 0).await
 }

@@ -15,8 +15,9 @@ use highwater_wire::messages::{
 };
 
 use super::groups::Member;
-use super::script::{HOUR_MS, Script, Stage, Step, eventually, same};
+use super::script::{HOUR_MS, Script};
 use crate::workload::kafka::EXPIRY_INTERVAL;
+use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// The last version of OffsetCommit with a retention time.
 const WITH_RETENTION: i16 = 4;
@@ -60,7 +61,7 @@ impl Script {
         // The next version leaves deleted topics out in any case.
         self.version = Some(9);
         let all = self.ok("all offsets", self.fetch_all_offsets()).await?;
-        Ok(super::script::sorted(all.into_iter().map(|(_, offset, ..)| offset)))
+        Ok(crate::workload::scripts::sorted(all.into_iter().map(|(_, offset, ..)| offset)))
     }
 
     pub(super) fn delete_offset(&self) -> OffsetDeleteRequest {
@@ -174,5 +175,8 @@ pub(super) async fn offset_expiry(s: &mut Script) -> Step {
     }
     s.ok("the last member", member.leave()).await?;
     eventually!(s, "the offsets of the empty group", s.offsets().await?, vec![2]);
-    Ok(())
+    (s.version, unread.partition.index) = (Some(WITH_RETENTION), 0);
+    let last = OffsetCommitRequest { group_id: s.name.clone(), retention_time_ms: 1, ..unread.commit(4, "") };
+    s.ok("the last offset", last).await?;
+    s.until("a group whose offsets have expired", s.describe_group(), ErrorCode::GROUP_ID_NOT_FOUND).await
 }

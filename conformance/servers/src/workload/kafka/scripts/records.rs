@@ -22,14 +22,26 @@ use highwater_wire::messages::{
 };
 use tokio::time::Instant;
 
-use super::script::{End, HOUR_MS, LONG_MS, Script, Stage, Step, eventually, same, sleep_ms};
+use super::script::{HOUR_MS, LONG_MS, Script};
 use crate::client::now;
 use crate::wire::CONSUMER;
 use crate::workload::kafka::readers::{self, Position};
+use crate::workload::kafka::view::OFFSETS_TOPIC;
 use crate::workload::kafka::{SESSION_SLOTS, read_committed};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 /// The size of each record's value. Two batches of one record fit into 1 KiB.
 const VALUE_BYTES: usize = 350;
+
+/// The last version of Produce and Fetch that names topics.
+pub(super) const BY_NAME: i16 = 12;
+
+/// The times of ListOffsets for the first local record (KIP-405), and for the last one in tiered storage (KIP-1005).
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+
+/// The replica id with which ListOffsets may ask a follower.
+const DEBUGGING: i32 = -2;
 
 /// Records with this key only fill segments.
 pub(super) const FILLER: &str = "-";
@@ -64,7 +76,7 @@ fn decode(data: &PartitionData, from: i64) -> Step<(Vec<Record>, Option<i64>)> {
 }
 
 /// Each partition in a response, with its number of whole batches.
-fn batch_counts(response: FetchResponse) -> Vec<(i32, usize)> {
+pub(super) fn batch_counts(response: FetchResponse) -> Vec<(i32, usize)> {
     partitions(response).map(|it| (it.partition_index, read_committed::whole_batches(&it).count())).collect()
 }
 
@@ -147,7 +159,7 @@ impl Script {
         Ok(self.ok("an offset", self.look_up(timestamp, -1)).await?.offset)
     }
 
-    fn end_of(&self, leader_epoch: i32, current_leader_epoch: i32) -> OffsetForLeaderEpochRequest {
+    pub(super) fn end_of(&self, leader_epoch: i32, current_leader_epoch: i32) -> OffsetForLeaderEpochRequest {
         let partitions = vec![OffsetForLeaderPartition {
             partition: self.partition.index,
             current_leader_epoch,
@@ -169,6 +181,11 @@ impl Script {
         self.node = Some(self.client.any_node());
         let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
         Ok(self.ok("an idempotent producer", request).await?.producer_id)
+    }
+
+    /// If there is only one, a follower's session takes it.
+    fn has_session_slots(&self) -> bool {
+        self.client.shared.context.settings.get(SESSION_SLOTS).is_none_or(|slots| slots != "1")
     }
 
     /// What the leader knows of a producer.
@@ -371,10 +388,8 @@ pub(super) async fn fetch_session(s: &mut Script) -> Step {
     let response = s.ok("a new session", full).await?;
     let session_id = response.session_id;
     same("a full response", batch_counts(response), vec![(0, 0), (1, 0)])?;
-    // A broker may decline a session, and a follower's takes the only slot.
-    if session_id == 0
-        || s.client.shared.context.settings.get(SESSION_SLOTS).is_some_and(|slots| slots == "1")
-    {
+    // A broker may decline a session.
+    if session_id == 0 || !s.has_session_slots() {
         return Ok(());
     }
     let next = |session_epoch| FetchRequest { session_id, session_epoch, ..Default::default() };
@@ -521,4 +536,102 @@ pub(super) async fn sequences(s: &mut Script) -> Step {
         s.append(s.produce(batch), offset).await?;
     }
     same("whether a producer id was given twice", last == id || last == other, false)
+}
+
+/// Writes that are refused before their records are read, or for their producer's fields.
+pub(super) async fn invalid_writes(s: &mut Script) -> Step {
+    s.create(&[]).await?;
+    let id = s.producer_id().await?;
+    let from = |batch: BatchBuilder| batch_from(batch, "k", &[now()]);
+    let invalid = [
+        ("no batch", Vec::new(), ErrorCode::INVALID_RECORD),
+        (
+            "a producer without a sequence",
+            from(BatchBuilder::default().producer(id, 0, -1)),
+            ErrorCode::INVALID_RECORD,
+        ),
+        (
+            "a transaction without its id",
+            from(BatchBuilder::default().producer(id, 0, 0).transactional()),
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ),
+    ];
+    for (step, batch, code) in invalid {
+        s.gets(step, s.produce(batch), code).await?;
+    }
+    let mut unknown = s.other("unknown");
+    (unknown.partition.name, unknown.partition.id.0) = (unknown.name.clone(), !s.partition.id.0);
+    for (version, code) in
+        [(BY_NAME, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION), (BY_NAME + 1, ErrorCode::UNKNOWN_TOPIC_ID)]
+    {
+        s.version = Some(version);
+        s.gets("an unknown topic", unknown.produce_one("k"), code).await?;
+        s.version = Some(version);
+        s.gets("an unknown topic", unknown.fetch(0), code).await?;
+    }
+    s.gets("an unknown topic", unknown.look_up(LATEST, -1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+    s.gets("an unknown topic", unknown.end_of(0, -1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+    s.gets("an unknown topic", unknown.delete_records(0), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+    if s.client.shared.context.statuses.was_served(&crate::workload::kafka::commits::committer(1)) {
+        (unknown.partition.name, s.version) = (OFFSETS_TOPIC.into(), Some(BY_NAME));
+        s.gets("an internal topic", unknown.produce_one("k"), ErrorCode::INVALID_TOPIC_EXCEPTION).await?;
+    }
+    let session_id = s.ok("a new session", FetchRequest { session_epoch: 0, ..s.fetch(0) }).await?.session_id;
+    if session_id != 0 && s.has_session_slots() {
+        s.version = Some(BY_NAME);
+        let request = FetchRequest { session_id, session_epoch: 1, ..s.fetch(0) };
+        s.gets("names in a session with ids", request, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR).await?;
+    }
+    s.append(s.produce_one("k"), 0).await
+}
+
+/// Lookups in a log that starts in the middle of a batch.
+pub(super) async fn special_offsets(s: &mut Script) -> Step {
+    s.create(&[]).await?;
+    let base = now() - HOUR_MS;
+    s.append(s.produce(compressed(batch_of("k", &[base + 5, base, base + 1, base + 6]), Codec::Zstd)), 0)
+        .await?;
+    s.append(s.produce(batch_of("k", &[base + 2, base + 9, base + 9, base + 3])), 4).await?;
+    same("the low watermark", s.ok("a part of a batch", s.delete_records(1)).await?.low_watermark, 1)?;
+    for (time, offset) in
+        [(EARLIEST, 1), (EARLIEST_LOCAL, 1), (LATEST_TIERED, -1), (MAX_TIMESTAMP, 5), (0, 1), (base + 4, 3)]
+    {
+        same(
+            &format!(
+                "the offset for {}",
+                if time > 0 { "a deleted time".to_owned() } else { time.to_string() }
+            ),
+            s.offset(time).await?,
+            offset,
+        )?;
+    }
+    for (time, version) in [(MAX_TIMESTAMP, 6), (EARLIEST_LOCAL, 7), (LATEST_TIERED, 8), (-99, 9)] {
+        s.version = Some(version);
+        s.gets("a time that its version lacks", s.look_up(time, -1), ErrorCode::UNSUPPORTED_VERSION).await?;
+    }
+    let mut twice = s.look_up(LATEST, -1);
+    twice.topics[0].partitions.extend_from_within(..);
+    s.gets("one partition twice", twice, ErrorCode::INVALID_REQUEST).await?;
+    let data = s.read("the log start", s.fetch(1)).await?;
+    same(
+        "the log start and the batches",
+        (data.log_start_offset, read_committed::whole_batches(&data).count()),
+        (1, 2),
+    )?;
+    for node in s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default() {
+        for (time, offset) in [(EARLIEST, 1), (LATEST, 8)] {
+            eventually!(
+                s,
+                "a replica's own offset",
+                {
+                    s.node = Some(node);
+                    s.ok("any replica", ListOffsetsRequest { replica_id: DEBUGGING, ..s.look_up(time, -1) })
+                        .await?
+                        .offset
+                },
+                offset
+            );
+        }
+    }
+    Ok(())
 }

@@ -61,7 +61,10 @@ fn committed(response: &m::OffsetFetchResponse) -> (i16, Vec<Committed>) {
                 let metadata = it.metadata.as_deref().unwrap_or_default().to_owned();
                 (it.partition_index, it.committed_offset, it.committed_leader_epoch, metadata)
             });
-            (any_error($group.error_code, all().map(|it| it.error_code)), super::script::sorted(offsets))
+            (
+                any_error($group.error_code, all().map(|it| it.error_code)),
+                crate::workload::scripts::sorted(offsets),
+            )
         }};
     }
     response.groups.first().map_or_else(|| of!(response), |group| of!(group))
@@ -89,6 +92,15 @@ requests! {
         let inner = it.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
         Some((any_error(it.error_code, inner.map(|one| one.error_code)), ()))
     };
+    AlterConfigsRequest, Any, 2, (), |it| Some((it.responses.first()?.error_code, ()));
+    AlterPartitionReassignmentsRequest, Any, 1, (), |it| {
+        let inner = it.responses.iter().flat_map(|topic| &topic.partitions);
+        Some((any_error(it.error_code, inner.map(|one| one.error_code)), ()))
+    };
+    ListPartitionReassignmentsRequest, Any, 0, m::ListPartitionReassignmentsResponse, first!();
+    DescribeClusterRequest, Any, 2, m::DescribeClusterResponse, first!();
+    DescribeTopicPartitionsRequest, Any, 0, m::DescribeTopicPartitionsResponse, |it| Some((it.topics.first()?.error_code, it));
+    DescribeLogDirsRequest, Any, 4, m::DescribeLogDirsResponse, first!();
     FindCoordinatorRequest, Any, 6, m::find_coordinator::response::Coordinator, first!(coordinators);
 
     JoinGroupRequest, Group, 9, m::JoinGroupResponse, first!();

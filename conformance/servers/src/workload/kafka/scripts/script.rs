@@ -1,70 +1,22 @@
-//! One attempt at a script: routes and retries its requests, and compares the responses.
+//! Routes and retries the requests of a script.
 
-use std::fmt::Debug;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
-use super::Body;
 use super::requests::{Request, To};
 use crate::workload::kafka::client::{Client, Failure};
 use crate::workload::kafka::commits::{TRANSACTION_KEY, coordinator, find_coordinator};
 use crate::workload::kafka::topics::{Partition, Policy};
-use crate::workload::recorder::lock;
+use crate::workload::scripts::{Attempt, End, Stage, Step, wrong};
 
 /// A timeout that outlasts the round. Only the nemesis knows how slow the machine is, so it limits all waits.
 pub(super) const LONG_MS: i32 = 850_000;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
 
-const RETRY: Duration = Duration::from_millis(100);
-
-/// The faults so far, if the cluster allows them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
-    #[default]
-    Healthy,
-    /// One of three or more nodes is down.
-    NodeLost,
-    /// All nodes have restarted, and are in sync.
-    Restarted,
-}
-
-impl Stage {
-    pub(super) fn words(self) -> &'static str {
-        match self {
-            Self::Healthy => "",
-            Self::NodeLost => ", after the loss of a node",
-            Self::Restarted => ", after the restart",
-        }
-    }
-}
-
-/// Why a script ends early.
-#[derive(Debug)]
-pub(super) enum End {
-    Wrong { step: String, found: String },
-    Stalled,
-    Unsupported(Failure),
-}
-
-pub(super) type Step<T = ()> = Result<T, End>;
-
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    /// The stage that the script is in, or waits for.
-    pub(super) stage: Stage,
-    pub(super) waits_for: String,
-    /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
-    pub(super) is_disturbed: bool,
-    pub(super) end: Option<Step>,
-}
-
-pub(super) struct Script {
+pub(in crate::workload) struct Script {
     pub(super) client: Client,
     /// The name of its topic, its group and its transactional id.
     pub(super) name: Str,
@@ -73,13 +25,7 @@ pub(super) struct Script {
     /// The highest version of the next request, and its node, in place of the usual ones.
     pub(super) version: Option<i16>,
     pub(super) node: Option<Node>,
-    progress: Arc<Mutex<Progress>>,
-    stage: watch::Receiver<Stage>,
-    deadline: Option<Instant>,
-}
-
-pub(super) fn same<T: PartialEq + Debug>(step: &str, found: T, expected: T) -> Step {
-    if found == expected { Ok(()) } else { Err(wrong(step, &found, &expected)) }
+    pub(super) attempt: Attempt,
 }
 
 pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
@@ -89,69 +35,20 @@ pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: Err
     Err(wrong(&format!("{api:?} for {step}"), &format_args!("{found}"), &format_args!("{expected}")))
 }
 
-fn wrong(step: &str, found: &dyn Debug, expected: &dyn Debug) -> End {
-    let found = format!("{:.600}, where Kafka gives {expected:?}", format!("{found:?}"));
-    End::Wrong { step: step.to_owned(), found }
-}
-
-/// Evaluates an expression until it has the expected value.
-macro_rules! eventually {
-    ($script:ident, $step:expr, $found:expr, $expected:expr) => {
-        loop {
-            let compared = $crate::workload::kafka::scripts::script::same($step, $found, $expected);
-            match compared {
-                Ok(()) => break,
-                Err(end) => $script.retry(end).await?,
-            }
-        }
-    };
-}
-pub(super) use eventually;
-
 pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
-    if has_it { Ok(()) } else { Err(End::Unsupported(Failure::Unsupported(what))) }
-}
-
-pub(super) fn sorted<T: Ord>(all: impl IntoIterator<Item = T>) -> Vec<T> {
-    let mut all: Vec<T> = all.into_iter().collect();
-    all.sort();
-    all
-}
-
-pub(super) async fn sleep_ms(time: u64) {
-    sleep(Duration::from_millis(time)).await;
+    if has_it { Ok(()) } else { Err(End::Unsupported(Failure::Unsupported(what).to_string())) }
 }
 
 impl Script {
-    pub(super) fn new(
-        client: Client,
-        name: &str,
-        progress: Arc<Mutex<Progress>>,
-        stage: watch::Receiver<Stage>,
-    ) -> Self {
+    pub(super) fn new(client: Client, name: &str, attempt: Attempt) -> Self {
         let partition = Partition::new(name, 0, Uuid::default(), 0, Policy::Nothing);
-        Self {
-            client,
-            name: name.into(),
-            partition,
-            version: None,
-            node: None,
-            progress,
-            stage,
-            deadline: None,
-        }
-    }
-
-    pub(super) async fn run(mut self, body: Body) {
-        let end = body(&mut self).await;
-        self.end_deadline();
-        lock(&self.progress).end.get_or_insert(end);
+        Self { client, name: name.into(), partition, version: None, node: None, attempt }
     }
 
     /// The same script on other connections, for a request that waits.
     pub(super) fn fork(&mut self) -> Self {
         let client = Client::new(&self.client.name, &self.client.shared, self.client.rng.fork());
-        let new = Self::new(client, &self.name, Arc::clone(&self.progress), self.stage.clone());
+        let new = Self::new(client, &self.name, self.attempt.clone());
         Self { partition: self.partition.clone(), ..new }
     }
 
@@ -164,43 +61,13 @@ impl Script {
     pub(super) fn needs_setting(&self, key: &str) -> Step {
         match self.client.shared.context.settings.contains_key(key) {
             true => Ok(()),
-            false => {
-                Err(End::Unsupported(Failure::Unsent(format!("the launch file does not pass {key} on"))))
-            }
+            false => Err(End::Unsupported(format!("the launch file does not pass {key} on"))),
         }
     }
 
     pub(super) async fn await_stage(&mut self, stage: Stage) -> Step {
-        lock(&self.progress).stage = stage;
-        self.stage.wait_for(|current| *current >= stage).await.map(drop).map_err(|_| End::Stalled)?;
+        self.attempt.await_stage(stage).await?;
         self.client.shared.context.nodes().into_iter().for_each(|node| self.client.disconnect(node));
-        Ok(())
-    }
-
-    /// A failure counts only if the script ends, or calls [`Self::end_deadline`], within this time.
-    pub(super) fn set_deadline(&mut self, in_ms: u64) {
-        self.end_deadline();
-        self.deadline = Some(Instant::now() + Duration::from_millis(in_ms));
-    }
-
-    pub(super) fn end_deadline(&mut self) {
-        lock(&self.progress).is_disturbed |= self.deadline.take().is_some_and(|at| at < Instant::now());
-    }
-
-    /// Waits before another try at a step whose response was wrong.
-    pub(super) async fn retry(&mut self, end: End) -> Step {
-        let End::Wrong { step, found } = end else { return Err(end) };
-        self.note_wait(format!("{step}: {found}"))?;
-        sleep(RETRY * self.client.shared.context.slowdown).await;
-        Ok(())
-    }
-
-    fn note_wait(&self, what: String) -> Step {
-        let mut progress = lock(&self.progress);
-        if progress.end.is_some() {
-            return Err(End::Stalled);
-        }
-        progress.waits_for = what;
         Ok(())
     }
 
@@ -224,7 +91,7 @@ impl Script {
         loop {
             let (code, _) = self.ask(step, request.clone(), expected).await?;
             match same_code(R::API_KEY, step, code, expected) {
-                Err(end) if code == ErrorCode::NONE => self.retry(end).await?,
+                Err(end) if code == ErrorCode::NONE => self.attempt.retry(end).await?,
                 result => return result,
             }
         }
@@ -237,30 +104,46 @@ impl Script {
         request: R,
         expected: ErrorCode,
     ) -> Step<(ErrorCode, R::Part)> {
+        self.ask_for(step, request, expected, R::part).await
+    }
+
+    /// Returns the whole response, whatever errors are in it.
+    pub(super) async fn whole<R: Request>(&mut self, step: &str, request: R) -> Step<R::Response> {
+        Ok(self.ask_for(step, request, ErrorCode::NONE, |whole| Some((ErrorCode::NONE, whole))).await?.1)
+    }
+
+    async fn ask_for<R: Request, T>(
+        &mut self,
+        step: &str,
+        request: R,
+        expected: ErrorCode,
+        part: fn(R::Response) -> Option<(ErrorCode, T)>,
+    ) -> Step<(ErrorCode, T)> {
         let (highest, node) = (self.version.take().unwrap_or(R::HIGHEST), self.node.take());
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
-        self.note_wait(format!("{step}: no response"))?;
+        self.attempt.note_wait(format!("{step}: no response"))?;
         loop {
             let response = match self.route(R::TO, node).await {
                 Ok(node) => Box::pin(self.client.ask(node, request.clone(), highest, wait)).await,
                 Err(failure) if failure.is_unsupported() => Err(failure),
                 Err(failure) => Err(Failure::Unsent(failure.to_string())),
             };
-            let failure = match response.map(R::part) {
+            let failure = match response.map(part) {
                 Ok(None) => return Err(wrong(&step, &"no entry", &"one entry")),
                 Ok(Some((code, part))) if code == expected || !is_temporary(code) => return Ok((code, part)),
                 Ok(Some((code, _))) => Failure::Code(code),
-                Err(failure) if failure.is_unsupported() => return Err(End::Unsupported(failure)),
+                Err(failure) if failure.is_unsupported() => {
+                    return Err(End::Unsupported(failure.to_string()));
+                }
                 Err(failure) => failure,
             };
-            lock(&self.progress).is_disturbed |= matches!(
-                failure,
-                Failure::NoResponse(_)
-                    | Failure::Code(
-                        ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-                    )
-            );
-            self.retry(End::Wrong { step: step.clone(), found: failure.to_string() }).await?;
+            if let Failure::NoResponse(_)
+            | Failure::Code(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) =
+                failure
+            {
+                self.attempt.disturb();
+            }
+            self.attempt.retry(End::Wrong { step: step.clone(), found: failure.to_string() }).await?;
         }
     }
 

@@ -12,30 +12,36 @@ use highwater_wire::messages::elect_leaders::request::TopicPartitions;
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
-    ElectLeadersRequest, IncrementalAlterConfigsRequest, MetadataRequest,
+    AlterConfigsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    DescribeConfigsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest, MetadataRequest,
+    alter_configs,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::script::{Script, Stage, Step, eventually, same, sorted};
+use super::script::Script;
 use crate::workload::kafka::AUTO_CREATION;
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::recorder::lock;
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 /// The operations of IncrementalAlterConfigs.
 pub(super) const SET: i8 = 0;
-const DELETE: i8 = 1;
+pub(super) const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
+
+/// The types of ElectLeaders.
+pub(super) const PREFERRED: i8 = 0;
+pub(super) const UNCLEAN: i8 = 1;
 
 /// The source of a setting that the topic itself has.
 const OF_TOPIC: i8 = 1;
 
-const UNKNOWN_BROKER: i32 = 9999;
-const TIMEOUT_MS: i32 = 30_000;
+pub(super) const UNKNOWN_BROKER: i32 = 9999;
+pub(super) const TIMEOUT_MS: i32 = 30_000;
 
-fn creating(topic: CreatableTopic) -> CreateTopicsRequest {
+pub(super) fn creating(topic: CreatableTopic) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false }
 }
 
@@ -44,7 +50,12 @@ impl Script {
         self.client.shared.context.ids.values().copied().collect()
     }
 
-    fn topic(&self, num_partitions: i32, replication_factor: i16, config: &[(&str, &str)]) -> CreatableTopic {
+    pub(super) fn topic(
+        &self,
+        num_partitions: i32,
+        replication_factor: i16,
+        config: &[(&str, &str)],
+    ) -> CreatableTopic {
         let config = config
             .iter()
             .map(|&(key, value)| CreatableTopicConfig { name: key.into(), value: Some(value.into()) });
@@ -62,10 +73,16 @@ impl Script {
         CreatableTopic { assignments: (0..).zip(replicas).map(one).collect(), ..self.topic(-1, -1, &[]) }
     }
 
-    /// Returns once each node lists the topic.
-    pub(super) async fn create_as(&mut self, topic: CreatableTopic) -> Step {
+    /// Creates the script's topic, and returns its id.
+    pub(super) async fn begin_topic(&mut self, topic: CreatableTopic) -> Step<Uuid> {
         let id = self.ok("a new topic", creating(topic)).await?.topic_id;
         self.partition = Partition::new(&self.name, 0, id, 0, Policy::Nothing);
+        Ok(id)
+    }
+
+    /// Returns once each node lists the topic.
+    pub(super) async fn create_as(&mut self, topic: CreatableTopic) -> Step {
+        let id = self.begin_topic(topic).await?;
         for node in self.client.shared.context.nodes() {
             eventually!(
                 self,
@@ -101,7 +118,7 @@ impl Script {
         MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() }
     }
 
-    async fn replicas(&mut self) -> Step<Vec<Vec<i32>>> {
+    pub(super) async fn replicas(&mut self) -> Step<Vec<Vec<i32>>> {
         let all = self.ok("a topic", self.metadata()).await?.partitions;
         Ok(sorted(all.into_iter().map(|it| (it.partition_index, it.replica_nodes)))
             .into_iter()
@@ -113,6 +130,12 @@ impl Script {
         let assignments = replicas.map(|broker_ids| vec![CreatePartitionsAssignment { broker_ids }]);
         let topics = vec![CreatePartitionsTopic { name: self.name.clone(), count, assignments }];
         CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false }
+    }
+
+    pub(super) fn elect(&self, election_type: i8, index: i32) -> ElectLeadersRequest {
+        let topic_partitions =
+            Some(vec![TopicPartitions { topic: self.name.clone(), partitions: vec![index] }]);
+        ElectLeadersRequest { election_type, topic_partitions, timeout_ms: TIMEOUT_MS }
     }
 
     pub(super) fn delete_topic(&self) -> DeleteTopicsRequest {
@@ -245,8 +268,7 @@ pub(super) async fn creation(s: &mut Script) -> Step {
         same("the replicas", &s.replicas().await?, &replicas)?;
     }
     for (index, replicas) in (0..).zip(replicas) {
-        let topic_partitions = Some(vec![TopicPartitions { topic: s.name.clone(), partitions: vec![index] }]);
-        let request = ElectLeadersRequest { election_type: 0, topic_partitions, timeout_ms: TIMEOUT_MS };
+        let request = s.elect(PREFERRED, index);
         eventually!(
             s,
             "the preferred leader",
@@ -279,7 +301,7 @@ pub(super) async fn settings(s: &mut Script) -> Step {
     s.until("a batch above the new limit", s.produce_one("k"), ErrorCode::MESSAGE_TOO_LARGE).await?;
     s.ok("a deletion", s.alter(DELETE, "max.message.bytes", "")).await?;
     while let Err(end) = s.ok("a batch after the limit was deleted", s.produce_one("k")).await {
-        s.retry(end).await?;
+        s.attempt.retry(end).await?;
     }
     // The lost node learns of this only as it catches up.
     s.await_stage(Stage::NodeLost).await?;
@@ -349,4 +371,81 @@ pub(super) async fn automatic_creation(s: &mut Script) -> Step {
     s.name = Str::from_static("a/b");
     let request = MetadataRequest { allow_auto_topic_creation: true, ..s.metadata() };
     s.gets("a name with a slash", request, ErrorCode::INVALID_TOPIC_EXCEPTION).await.map(drop)
+}
+
+/// Names that collide or are as long as they may be, and requests that name a topic in the wrong way.
+pub(super) async fn topic_names(s: &mut Script) -> Step {
+    let (ids, mut dotted) = (s.broker_ids(), s.other("a.b"));
+    let mut gap = s.assigned_topic(vec![vec![ids[0]]; 2]);
+    gap.assignments[1].partition_index = 2;
+    let mut unset = s.topic(1, 1, &[("retention.ms", "1")]);
+    unset.configs[0].value = None;
+    let mut invalid = vec![
+        ("a gap between partitions", gap, ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (
+            "a partition without replicas",
+            s.assigned_topic(vec![vec![]]),
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+        ),
+        ("a null setting", unset, ErrorCode::INVALID_CONFIG),
+        ("a colliding name", s.other("a_b").topic(1, 1, &[]), ErrorCode::INVALID_TOPIC_EXCEPTION),
+    ];
+    if ids.len() > 1 {
+        let unequal = s.assigned_topic(vec![ids[..1].to_vec(), ids[..2].to_vec()]);
+        invalid.push(("unequal replication factors", unequal, ErrorCode::INVALID_REPLICA_ASSIGNMENT));
+    }
+    dotted.create_partitions(1).await?;
+    for (step, topic, code) in invalid {
+        s.gets(step, creating(topic), code).await?;
+    }
+    let mut both = dotted.delete_topic();
+    both.topics[0].name = Some(dotted.name.clone());
+    s.gets("both a name and an id", both, ErrorCode::INVALID_REQUEST).await?;
+    s.gets("neither a name nor an id", s.delete_topic(), ErrorCode::INVALID_REQUEST).await?;
+    dotted.ok("a topic", dotted.delete_topic()).await?;
+    let topics = Some(vec![MetadataRequestTopic { name: None, topic_id: dotted.partition.id }]);
+    s.until("a deleted id", MetadataRequest { topics, ..s.metadata() }, ErrorCode::UNKNOWN_TOPIC_ID).await?;
+    s.other("a_b").create_partitions(1).await?;
+
+    let mut long = s.other(&"n".repeat(248_usize.saturating_sub(s.name.len())));
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        long.await_stage(stage).await?;
+        if stage == Stage::Restarted {
+            same("the records under the longest name", long.keys(false).await?.as_str(), "k")?;
+            long.ok("the longest name", long.delete_topic()).await?;
+        }
+        long.create(&[]).await?;
+        long.append(long.produce_one("k"), 0).await?;
+    }
+    Ok(())
+}
+
+/// AlterConfigs replaces all of a topic's settings.
+pub(super) async fn replaced_settings(s: &mut Script) -> Step {
+    s.create_as(s.topic(1, 1, &[("max.message.bytes", "50"), ("flush.ms", "20")])).await?;
+    let name = s.name.clone();
+    let only = |value: &str, validate_only| {
+        let configs = vec![alter_configs::request::AlterableConfig {
+            name: "flush.ms".into(),
+            value: Some(value.into()),
+        }];
+        let resource = alter_configs::request::AlterConfigsResource {
+            resource_type: TOPIC,
+            resource_name: name.clone(),
+            configs,
+        };
+        AlterConfigsRequest { resources: vec![resource], validate_only }
+    };
+    s.gets("an invalid value", only("x", false), ErrorCode::INVALID_CONFIG).await?;
+    s.gets("a setting that is no list", s.alter(APPEND, "flush.ms", "1"), ErrorCode::INVALID_CONFIG).await?;
+    s.ok("one setting", only("10", false)).await?;
+    s.ok("validation", only("30", true)).await?;
+    for (offset, stage) in (0..).zip([Stage::Healthy, Stage::Restarted]) {
+        s.await_stage(stage).await?;
+        s.await_settings("flush.ms=10").await?;
+        while let Err(end) = s.append(s.produce_one("k"), offset).await {
+            s.attempt.retry(end).await?;
+        }
+    }
+    Ok(())
 }

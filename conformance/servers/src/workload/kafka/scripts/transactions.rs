@@ -12,19 +12,19 @@ use highwater_wire::messages::txn_offset_commit::request::{
 use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
-    InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest, ProduceRequest,
-    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest,
+    ProduceRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
 use super::groups::{Member, SHORT_MS};
 use super::records::batch_from;
-use super::script::{
-    HOUR_MS, LONG_MS, Script, Stage, Step, eventually, needs, same, same_code, sleep_ms, sorted,
-};
+use super::script::{HOUR_MS, LONG_MS, Script, needs, same_code};
 use crate::client::now;
 use crate::workload::kafka::TRANSACTION_REPLICAS;
+use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 const OPPOSITE: &str = "the opposite decision";
 
@@ -463,14 +463,14 @@ pub(super) async fn transaction_timeout(s: &mut Script) -> Step {
     s.create_partitions(1).await?;
     s.offset(LATEST).await?;
     for _ in 0..3 {
-        s.set_deadline(SHORT_MS.into());
+        s.attempt.set_deadline(SHORT_MS.into());
         producer.write(s, "a").await?;
         sleep_ms(u64::from(SHORT_MS) * 2 / 5).await;
         producer.end(s, true).await?;
     }
-    s.set_deadline(SHORT_MS.into());
+    s.attempt.set_deadline(SHORT_MS.into());
     producer.write(s, "aborted").await?;
-    s.end_deadline();
+    s.attempt.end_deadline();
     s.await_state("CompleteAbort").await?;
     producer.produce(s, "a transaction that timed out", "late", ErrorCode::INVALID_PRODUCER_EPOCH).await?;
     s.await_stable().await?;
@@ -524,4 +524,53 @@ pub(super) async fn resumed_markers(s: &mut Script) -> Step {
     producer.end(s, true).await?;
     s.await_stage(Stage::Restarted).await?;
     s.await_state("CompleteCommit").await.map(drop)
+}
+
+/// Requests for an unknown id, at the wrong node, and with a partition that does not exist.
+pub(super) async fn invalid_transactions(s: &mut Script) -> Step {
+    let mut producer = Producer::new(s, false, LONG_MS).await?;
+    s.create_partitions(1).await?;
+    let mut unknown = s.other("unknown");
+    let (step, unmapped) = ("an unknown id", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    unknown.gets(step, producer.add(&unknown), unmapped).await?;
+    producer.try_end(&mut unknown, step, false, unmapped).await?;
+    let describe = DescribeTransactionsRequest { transactional_ids: vec![unknown.name.clone()] };
+    unknown.gets(step, describe, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND).await?;
+    let empty = InitProducerIdRequest { transactional_id: Some(Str::default()), ..s.init(LONG_MS, (-1, -1)) };
+    s.gets("an empty id", empty, ErrorCode::INVALID_REQUEST).await?;
+    for half in [(producer.id, -1), (-1, 0)] {
+        s.gets("an id or an epoch alone", s.init(LONG_MS, half), ErrorCode::INVALID_REQUEST).await?;
+    }
+    let mut both = producer.add(s);
+    both.v3_and_below_topics[0].partitions.push(1);
+    let results = s.whole("an unknown partition", both).await?.results_by_topic_v3_and_below;
+    let results = results.iter().flat_map(|topic| &topic.results_by_partition);
+    same(
+        "the results for a partition and an unknown one",
+        sorted(results.map(|it| (it.partition_index, it.partition_error_code))),
+        vec![(0, ErrorCode::OPERATION_NOT_ATTEMPTED.0), (1, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0)],
+    )?;
+    s.await_state("Empty").await?;
+    producer.write(s, "a").await?;
+    let request = FindCoordinatorRequest {
+        key_type: TRANSACTION_KEY,
+        coordinator_keys: vec![s.name.clone()],
+        ..Default::default()
+    };
+    let coordinator = s.ok("a transactional id", request).await?.node_id;
+    for node in s.client.shared.context.nodes() {
+        if s.client.node_of(coordinator) != Some(node) {
+            let (step, code) = ("another coordinator's id", ErrorCode::NOT_COORDINATOR);
+            s.node = Some(node);
+            s.gets(step, s.init(LONG_MS, (-1, -1)), code).await?;
+            s.node = Some(node);
+            producer.try_end(s, step, false, code).await?;
+        }
+    }
+    s.partition.index = 1;
+    s.gets("an unknown partition", producer.commit(s, 1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+    s.partition.index = 0;
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    same("the committed keys", s.keys(true).await?.as_str(), "a")
 }

@@ -1,0 +1,162 @@
+//! Scripts that describe the cluster, and change a default of all its brokers.
+
+use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
+use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
+use highwater_wire::messages::describe_topic_partitions::request::{Cursor, TopicRequest};
+use highwater_wire::messages::{
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeLogDirsRequest, DescribeTopicPartitionsRequest,
+    FindCoordinatorRequest,
+};
+use highwater_wire::{ErrorCode, Str};
+
+use super::records::batch_of;
+use super::script::Script;
+use super::topics::{DELETE, SET};
+use crate::client::now;
+use crate::workload::kafka::admin::TOPIC;
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
+
+/// The type of a broker in requests about settings, and the source of a default of all brokers.
+const BROKER: i8 = 4;
+const OF_CLUSTER: i8 = 3;
+
+/// The type of a controller's endpoint.
+const CONTROLLER: i8 = 2;
+
+/// Every node gives the same brokers and addresses in each API, and the size of its own replica.
+pub(super) async fn brokers(s: &mut Script) -> Step {
+    s.create(&[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let replicas = s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default();
+    let request = DescribeClusterRequest { endpoint_type: CONTROLLER, ..Default::default() };
+    s.gets("a controller's endpoint", request, ErrorCode::MISMATCHED_ENDPOINT_TYPE).await?;
+    let mut first = None;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        for node in s.client.shared.context.nodes() {
+            s.node = Some(node);
+            let metadata = s.whole("a topic", s.metadata()).await?;
+            let listed =
+                sorted(metadata.brokers.into_iter().map(|it| (it.node_id, it.host, it.port, it.rack)));
+            same("the brokers' ids", listed.iter().map(|it| it.0).collect(), sorted(s.broker_ids()))?;
+            let cluster = (metadata.cluster_id, listed);
+            same("the cluster's id and addresses", &cluster, first.get_or_insert_with(|| cluster.clone()))?;
+            s.node = Some(node);
+            let found = s.ok("the brokers", DescribeClusterRequest::default()).await?;
+            same(
+                "whether a broker stands for the controller",
+                s.broker_ids().contains(&found.controller_id),
+                true,
+            )?;
+            let described =
+                sorted(found.brokers.into_iter().map(|it| (it.broker_id, it.host, it.port, it.rack)));
+            same("the described cluster", &(Some(found.cluster_id), described), &cluster)?;
+            s.node = Some(node);
+            let request =
+                FindCoordinatorRequest { coordinator_keys: vec![s.name.clone()], ..Default::default() };
+            let it = s.ok("a group", request).await?;
+            let is_listed = cluster
+                .1
+                .iter()
+                .any(|(id, host, port, _)| (*id, host, *port) == (it.node_id, &it.host, it.port));
+            same("whether the coordinator has a broker's address", is_listed, true)?;
+
+            let topics = Some(vec![DescribableLogDirTopic { topic: s.name.clone(), partitions: vec![0] }]);
+            let size = batch_of("k", &[0]).len() as i64;
+            eventually!(
+                s,
+                "the size and lag of a broker's replica",
+                {
+                    s.node = Some(node);
+                    let all =
+                        s.ok("a partition", DescribeLogDirsRequest { topics: topics.clone() }).await?.results;
+                    let all = all.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
+                    all.map(|it| (it.partition_size, it.offset_lag, it.is_future_key)).collect::<Vec<_>>()
+                },
+                Vec::from_iter(replicas.contains(&node).then_some((size, 0, false)))
+            );
+        }
+    }
+    Ok(())
+}
+
+/// DescribeTopicPartitions gives what Metadata gives, in pages (KIP-966).
+pub(super) async fn pages(s: &mut Script) -> Step {
+    let mut second = s.other("second");
+    s.create_partitions(4).await?;
+    second.create_on(&s.broker_ids().repeat(3)[..3]).await?;
+    let mut expected = Vec::new();
+    for topic in [&mut *s, &mut second] {
+        expected.extend(
+            (0..).zip(topic.replicas().await?).map(|(index, replicas)| (topic.partition.id, index, replicas)),
+        );
+    }
+    let topics = [&second.name, &s.name].map(|name| TopicRequest { name: name.clone() }).to_vec();
+    for limit in [1, 3, 4, 7] {
+        let (mut found, mut cursor) = (Vec::new(), None);
+        for page in expected.chunks(limit) {
+            let request = DescribeTopicPartitionsRequest {
+                topics: topics.clone(),
+                response_partition_limit: limit as i32,
+                cursor,
+            };
+            let response = s.ok("a page", request).await?;
+            let before = found.len();
+            for topic in response.topics {
+                found.extend(
+                    topic
+                        .partitions
+                        .into_iter()
+                        .map(|it| (topic.topic_id, it.partition_index, it.replica_nodes)),
+                );
+            }
+            same("a page of partitions", &found[before..], page)?;
+            cursor = response
+                .next_cursor
+                .map(|it| Cursor { topic_name: it.topic_name, partition_index: it.partition_index });
+        }
+        same("the cursor after the last page", cursor, None)?;
+    }
+    let topics = vec![TopicRequest { name: s.other("unknown").name }];
+    let request = DescribeTopicPartitionsRequest { topics, ..Default::default() };
+    s.gets("an unknown topic", request, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await.map(drop)
+}
+
+/// A default of all brokers applies to a topic that exists, unless that has its own value. No other script has such large batches.
+pub(super) async fn cluster_default(s: &mut Script) -> Step {
+    const LIMIT: &str = "500000";
+    let mut own = s.other("own");
+    s.create_partitions(1).await?;
+    own.create_as(own.topic(1, 1, &[("max.message.bytes", "900000")])).await?;
+    let default = |s: &Script, operation| {
+        let mut request = s.alter(operation, "message.max.bytes", LIMIT);
+        (request.resources[0].resource_type, request.resources[0].resource_name) = (BROKER, Str::default());
+        request
+    };
+    let large = batch_of("large", &[now(); 1500]);
+    s.ok("a default", default(s, SET)).await?;
+    let configuration_keys = Some(vec!["max.message.bytes".into()]);
+    let resource =
+        DescribeConfigsResource { resource_type: TOPIC, resource_name: s.name.clone(), configuration_keys };
+    let describe = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        tokio::try_join!(s.await_stage(stage), own.await_stage(stage))?;
+        eventually!(
+            s,
+            "a topic's limit and its source",
+            {
+                s.node = s.partition.leader(&s.client).map(|(node, _)| node);
+                let all = s.ok("a topic", describe.clone()).await?.configs;
+                all.into_iter().map(|it| (it.value, it.config_source)).collect::<Vec<_>>()
+            },
+            vec![(Some(LIMIT.into()), OF_CLUSTER)]
+        );
+        s.until("a batch above the default", s.produce(large.clone()), ErrorCode::MESSAGE_TOO_LARGE).await?;
+    }
+    own.append(own.produce(large.clone()), 0).await?;
+    s.ok("a default", default(s, DELETE)).await?;
+    while let Err(end) = s.ok("a batch after the default was deleted", s.produce(large.clone())).await {
+        s.attempt.retry(end).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,225 @@
+//! Scripts about partitions while one of their brokers is down, and after it has returned.
+
+use highwater_conformance_history::kafka::LATEST;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::alter_partition_reassignments::request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use highwater_wire::messages::list_partition_reassignments::request::ListPartitionReassignmentsTopics;
+use highwater_wire::messages::{
+    AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
+    ProduceRequest,
+};
+
+use super::script::Script;
+use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNCLEAN, UNKNOWN_BROKER, creating};
+use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
+
+/// A partition's leader, ISR and offline replicas.
+type State = (i32, Vec<i32>, Vec<i32>);
+
+/// A partition's index, with its replicas and those that are being added and removed.
+type Reassignment = (i32, Vec<i32>, Vec<i32>, Vec<i32>);
+
+impl Script {
+    /// Gives each broker a partition with this many replicas, of which it is the first, and with one record.
+    async fn create_ring(&mut self, replicas: usize, config: &[(&str, &str)]) -> Step {
+        let ids = self.broker_ids();
+        let from = |first| ids.iter().cycle().skip(first).take(replicas.min(ids.len())).copied().collect();
+        let mut topic = self.assigned_topic((0..ids.len()).map(from).collect());
+        topic.configs = self.topic(1, 1, config).configs;
+        self.create_as(topic).await?;
+        for index in 0..ids.len() as i32 {
+            self.partition.index = index;
+            self.append(self.produce_one("k"), 0).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a broker is lost and fenced, if any is to be. Returns its id and those of the next two, and turns to its partition in the ring.
+    async fn await_loss(&mut self) -> Step<Option<[i32; 3]>> {
+        self.await_stage(Stage::NodeLost).await?;
+        let Some(node) = self.attempt.lost() else { return Ok(None) };
+        let (ids, lost) = (self.broker_ids(), self.client.shared.context.ids[&node]);
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        eventually!(
+            self,
+            "the fenced brokers",
+            {
+                let all = self.ok("all brokers", request.clone()).await?.brokers;
+                all.iter().filter(|it| it.is_fenced).map(|it| it.broker_id).collect::<Vec<_>>()
+            },
+            vec![lost]
+        );
+        let place = ids.iter().position(|id| *id == lost).unwrap_or_default();
+        self.partition.index = place as i32;
+        Ok(Some([0, 1, 2].map(|next| ids[(place + next) % ids.len()])))
+    }
+
+    async fn await_partition(&mut self, step: &str, expected: State) -> Step {
+        eventually!(
+            self,
+            step,
+            {
+                let all = self.ok("a topic", self.metadata()).await?.partitions;
+                let found = all.into_iter().find(|it| it.partition_index == self.partition.index);
+                found.map(|it| (it.leader_id, sorted(it.isr_nodes), it.offline_replicas))
+            },
+            Some(expected.clone())
+        );
+        Ok(())
+    }
+
+    fn reassign(&self, replicas: Option<&[i32]>) -> AlterPartitionReassignmentsRequest {
+        let partition = ReassignablePartition {
+            partition_index: self.partition.index,
+            replicas: replicas.map(Vec::from),
+        };
+        let topics = vec![ReassignableTopic { name: self.name.clone(), partitions: vec![partition] }];
+        AlterPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics, ..Default::default() }
+    }
+
+    async fn reassignments(&mut self) -> Step<Vec<Reassignment>> {
+        let partition_indexes = (0..self.broker_ids().len() as i32).collect();
+        let topics =
+            Some(vec![ListPartitionReassignmentsTopics { name: self.name.clone(), partition_indexes }]);
+        let all = self
+            .ok("a topic", ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics })
+            .await?
+            .topics;
+        let all = all.into_iter().flat_map(|topic| topic.partitions);
+        Ok(sorted(
+            all.map(|it| (it.partition_index, sorted(it.replicas), it.adding_replicas, it.removing_replicas)),
+        ))
+    }
+}
+
+/// Elections and new topics. The returning broker leads again only when asked to.
+pub(super) async fn offline_partitions(s: &mut Script) -> Step {
+    let mut single = s.other("single");
+    s.create_ring(2, &[]).await?;
+    single.create_ring(1, &[]).await?;
+    s.gets("an unknown partition", s.elect(PREFERRED, 99), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+    s.gets("a partition with a leader", s.elect(UNCLEAN, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
+
+    let Some([lost, next, _]) = s.await_loss().await? else { return Ok(()) };
+    let index = s.partition.index;
+    s.await_partition("a partition that lost its leader", (next, vec![next], vec![lost])).await?;
+    s.gets("a lost broker", s.elect(PREFERRED, index), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE).await?;
+    s.gets("a lost replica", single.elect(UNCLEAN, index), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE).await?;
+    eventually!(
+        s,
+        "the brokers, and the error and leader of a partition that is offline",
+        {
+            let found = s.whole("a topic", single.metadata()).await?;
+            let all =
+                found.topics.iter().flat_map(|it| &it.partitions).filter(|it| it.partition_index == index);
+            (found.brokers.len(), all.map(|it| (ErrorCode(it.error_code), it.leader_id)).collect::<Vec<_>>())
+        },
+        (s.broker_ids().len() - 1, vec![(ErrorCode::LEADER_NOT_AVAILABLE, -1)])
+    );
+    let (mut new, mut placed) = (s.other("new"), s.other("placed"));
+    let request = creating(new.assigned_topic(vec![vec![lost]]));
+    new.gets("only a lost broker", request, ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
+    new.begin_topic(new.assigned_topic(vec![vec![lost, next]])).await?;
+    new.await_partition("a new partition on a lost broker", (next, vec![next], vec![lost])).await?;
+    new.append(new.produce_one("k"), 0).await?;
+    placed.begin_topic(placed.topic(s.broker_ids().len() as i32, 1, &[])).await?;
+    same(
+        "whether a lost broker got a partition's only replica",
+        placed.replicas().await?.contains(&vec![lost]),
+        false,
+    )?;
+
+    tokio::try_join!(
+        s.await_stage(Stage::Restarted),
+        new.await_stage(Stage::Restarted),
+        single.await_stage(Stage::Restarted)
+    )?;
+    single.partition.index = index;
+    same("the records of a partition that was offline", single.keys(false).await?.as_str(), "k")?;
+    new.until("a broker that has returned", new.elect(PREFERRED, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
+    new.await_partition("a partition with its preferred leader", (lost, sorted([lost, next]), vec![]))
+        .await?;
+    eventually!(new, "the records of a replica that began late", new.keys(false).await?, "k".to_owned());
+    Ok(())
+}
+
+/// A move to the lost broker waits for it, and outlasts the controller. Another is cancelled.
+pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
+    s.create_ring(1, &[]).await?;
+    let ids = s.broker_ids();
+    for target in [&[][..], &[UNKNOWN_BROKER], &[ids[0]; 2]] {
+        s.gets("an invalid target", s.reassign(Some(target)), ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
+    }
+    s.gets("no move", s.reassign(None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS).await?;
+    if ids.len() > 1 {
+        let request = AlterPartitionReassignmentsRequest {
+            allow_replication_factor_change: false,
+            ..s.reassign(Some(&ids))
+        };
+        s.gets("another replication factor", request, ErrorCode::INVALID_REPLICATION_FACTOR).await?;
+    }
+    s.partition.index = 99;
+    s.gets("an unknown partition", s.reassign(Some(&ids)), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+
+    let Some([lost, next, third]) = s.await_loss().await? else { return Ok(()) };
+    let [moved, kept] = [1, 2].map(|later| (s.partition.index + later) % ids.len() as i32);
+    for index in [moved, kept] {
+        s.partition.index = index;
+        s.ok("a lost broker", s.reassign(Some(&[lost]))).await?;
+    }
+    let pending = |index, from| (index, sorted([lost, from]), vec![lost], vec![from]);
+    same("the moves", s.reassignments().await?, sorted([pending(moved, next), pending(kept, third)]))?;
+    s.append(s.produce_one("during"), 1).await?;
+    s.ok("a move", s.reassign(None)).await?;
+    same("the moves after one was cancelled", s.reassignments().await?, vec![pending(moved, next)])?;
+    s.partition.index = moved;
+    s.append(s.produce_one("during"), 1).await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    eventually!(s, "the moves after the broker has returned", s.reassignments().await?, Vec::new());
+    for (index, broker) in [(moved, lost), (kept, third)] {
+        s.partition.index = index;
+        s.await_partition("a partition after its move", (broker, vec![broker], vec![])).await?;
+        s.append(s.produce_one("after"), 2).await?;
+        same("the records after a move", s.keys(false).await?.as_str(), "k during after")?;
+    }
+    Ok(())
+}
+
+/// Below `min.insync.replicas` nothing is committed, until the minimum is lowered (KIP-966).
+pub(super) async fn minimum_isr(s: &mut Script) -> Step {
+    s.create_ring(2, &[(MIN_ISR, "2")]).await?;
+    let Some([lost, ..]) = s.await_loss().await? else { return Ok(()) };
+    // The follower's loss leaves the leader with its high watermark.
+    let ids = s.broker_ids();
+    s.partition.index = (s.partition.index + ids.len() as i32 - 1) % ids.len() as i32;
+    let leader = ids[s.partition.index as usize];
+    s.await_partition("a partition that lost its follower", (leader, vec![leader], vec![lost])).await?;
+    // The leader may learn of it later than the node that said so.
+    let refused = ProduceRequest { timeout_ms: 100, ..s.produce_one("refused") };
+    eventually!(
+        s,
+        "the leader's own ISR",
+        {
+            s.node = s.client.node_of(leader);
+            let all = s.ok("a topic", s.metadata()).await?.partitions;
+            all.iter().find(|it| it.partition_index == s.partition.index).map(|it| it.isr_nodes.len())
+        },
+        Some(1)
+    );
+    sleep_ms(200).await;
+    s.gets("too few replicas", refused, ErrorCode::NOT_ENOUGH_REPLICAS).await?;
+    s.append(ProduceRequest { acks: 1, ..s.produce_one("uncommitted") }, 1).await?;
+    sleep_ms(200).await;
+    same(
+        "the records below the minimum",
+        (s.offset(LATEST).await?, s.keys(false).await?.as_str()),
+        (1, "k"),
+    )?;
+    s.ok("a lower minimum", s.alter(SET, MIN_ISR, "1")).await?;
+    s.append(s.produce_one("accepted"), 2).await?;
+    same("the records under a lower minimum", s.keys(false).await?.as_str(), "k uncommitted accepted")
+}

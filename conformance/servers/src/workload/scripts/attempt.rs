@@ -1,0 +1,151 @@
+//! One attempt at a script: how far it has come, and how it compares responses.
+
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Node;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::workload::recorder::lock;
+
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The faults so far, if the cluster allows them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::workload) enum Stage {
+    #[default]
+    Healthy,
+    /// One of three or more nodes is down.
+    NodeLost,
+    /// All nodes have restarted, and are in sync.
+    Restarted,
+}
+
+impl Stage {
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Self::Healthy => "",
+            Self::NodeLost => ", after the loss of a node",
+            Self::Restarted => ", after the restart",
+        }
+    }
+}
+
+/// Why a script ends early.
+#[derive(Debug)]
+pub(in crate::workload) enum End {
+    Wrong {
+        step: String,
+        found: String,
+    },
+    Stalled,
+    /// The servers or their launch file lack something.
+    Unsupported(String),
+}
+
+pub(in crate::workload) type Step<T = ()> = Result<T, End>;
+
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The stage that the script is in, or waits for.
+    pub(super) stage: Stage,
+    pub(super) waits_for: String,
+    /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
+    pub(super) is_disturbed: bool,
+    pub(super) end: Option<Step>,
+    deadline: Option<Instant>,
+}
+
+/// Clones share it.
+#[derive(Debug, Clone)]
+pub(in crate::workload) struct Attempt {
+    pub(super) progress: Arc<Mutex<Progress>>,
+    pub(super) stage: watch::Receiver<Stage>,
+    pub(super) lost: Arc<OnceLock<Node>>,
+    pub(super) slowdown: u32,
+}
+
+impl Attempt {
+    pub(super) fn finish(&self, end: Step) {
+        self.end_deadline();
+        lock(&self.progress).end.get_or_insert(end);
+    }
+
+    pub(in crate::workload) async fn await_stage(&mut self, stage: Stage) -> Step {
+        lock(&self.progress).stage = stage;
+        self.stage.wait_for(|current| *current >= stage).await.map(drop).map_err(|_| End::Stalled)
+    }
+
+    /// The node that is down in [`Stage::NodeLost`], once that has begun.
+    pub(in crate::workload) fn lost(&self) -> Option<Node> {
+        self.lost.get().copied()
+    }
+
+    /// A wrong response no longer counts.
+    pub(in crate::workload) fn disturb(&self) {
+        lock(&self.progress).is_disturbed = true;
+    }
+
+    /// A failure counts only if the script ends, or calls [`Self::end_deadline`], within this time.
+    pub(in crate::workload) fn set_deadline(&self, in_ms: u64) {
+        self.end_deadline();
+        lock(&self.progress).deadline = Some(Instant::now() + Duration::from_millis(in_ms));
+    }
+
+    pub(in crate::workload) fn end_deadline(&self) {
+        let mut progress = lock(&self.progress);
+        progress.is_disturbed |= progress.deadline.take().is_some_and(|at| at < Instant::now());
+    }
+
+    /// Waits before another try at a step whose response was wrong.
+    pub(in crate::workload) async fn retry(&self, end: End) -> Step {
+        let End::Wrong { step, found } = end else { return Err(end) };
+        self.note_wait(format!("{step}: {found}"))?;
+        sleep(RETRY * self.slowdown).await;
+        Ok(())
+    }
+
+    pub(in crate::workload) fn note_wait(&self, what: String) -> Step {
+        let mut progress = lock(&self.progress);
+        if progress.end.is_some() {
+            return Err(End::Stalled);
+        }
+        progress.waits_for = what;
+        Ok(())
+    }
+}
+
+pub(in crate::workload) fn same<T: PartialEq + Debug>(step: &str, found: T, expected: T) -> Step {
+    if found == expected { Ok(()) } else { Err(wrong(step, &found, &expected)) }
+}
+
+pub(in crate::workload) fn wrong(step: &str, found: &dyn Debug, expected: &dyn Debug) -> End {
+    let found = format!("{:.600} instead of {expected:?}", format!("{found:?}"));
+    End::Wrong { step: step.to_owned(), found }
+}
+
+/// Evaluates an expression until it has the expected value.
+macro_rules! eventually {
+    ($script:ident, $step:expr, $found:expr, $expected:expr) => {
+        loop {
+            let compared = $crate::workload::scripts::same($step, $found, $expected);
+            match compared {
+                Ok(()) => break,
+                Err(end) => $script.attempt.retry(end).await?,
+            }
+        }
+    };
+}
+pub(in crate::workload) use eventually;
+
+pub(in crate::workload) fn sorted<T: Ord>(all: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut all: Vec<T> = all.into_iter().collect();
+    all.sort();
+    all
+}
+
+pub(in crate::workload) async fn sleep_ms(time: u64) {
+    sleep(Duration::from_millis(time)).await;
+}

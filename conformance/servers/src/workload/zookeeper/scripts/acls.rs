@@ -1,0 +1,188 @@
+//! Scripts about ACLs and identities.
+
+use std::net::Ipv4Addr;
+
+use highwater_jute::request::MultiRequest;
+use highwater_jute::{Acl, CreateMode, Request, Response};
+
+use super::client::{
+    Client, OK, Script, auth, check, create_as, create_guarded, delete, exists, multi, on, reading, set,
+    set_acl,
+};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::zookeeper::SUPER_DIGEST;
+use crate::workload::zookeeper::codec::{PASSWORD, PERMISSIONS, parse_acl};
+
+const INVALID: &str = "InvalidAcl";
+const DENIED: &str = "NoAuth";
+
+impl Client {
+    /// The znode must have this ACL, in any order.
+    async fn has_acl(&mut self, step: &str, path: &str, expected: Vec<Acl>) -> Step {
+        match self.ok(step, Request::GetAcl(on(path))).await? {
+            Response::GetAcl(found) => same(step, sorted(found.acl), sorted(expected)),
+            other => Err(wrong(step, &other, &expected)),
+        }
+    }
+
+    /// The schemes and names of its identities.
+    async fn identities(&mut self) -> Step<Vec<(String, String)>> {
+        match self.ok("a connection", Request::WhoAmI(())).await? {
+            Response::WhoAmI(found) => {
+                Ok(sorted(found.clients.into_iter().map(|it| (it.auth_scheme, it.user))))
+            }
+            other => Err(wrong("whoAmI", &other, &"identities")),
+        }
+    }
+}
+
+pub(super) async fn invalid_acls(s: &mut Script) -> Step {
+    let (mut client, path) = (s.begin().await?, s.path("a"));
+    let invalid = [
+        "",
+        "world:someone:r",
+        "unknown:anyone:r",
+        "super::r",
+        "auth::r",
+        "digest:name:r",
+        "digest:name::r",
+        "digest:name:hash:more:r",
+        "ip:host:r",
+        "ip:1.2.3:r",
+        "ip:1.2.3.256:r",
+        "ip:1.2.3.4/33:r",
+        "ip:1.2.3.4/-1:r",
+        "ip:1.2.3.4/x:r",
+        "ip:1:2:3:r",
+        "ip:1::12345:r",
+        "ip:1::g:r",
+        "ip:1:2:3:4::5:6:7:8:r",
+        "ip:::1/129:r",
+        "world:anyone:r,unknown:anyone:r",
+    ];
+    for acl in invalid {
+        let step = format!("the ACL {acl:?}");
+        client.gets(&step, create_guarded(&path, acl), INVALID).await?;
+        client.gets(&step, set_acl(&s.root, acl), INVALID).await?;
+    }
+    let valid = "world:anyone:ra,world:anyone:w,digest:name:hash:c,ip:1.2.3.4/32:d,ip:0.0.0.0/0:d";
+    client.gets("repeated entries", create_guarded(&path, &format!("{valid},{valid}")), OK).await?;
+    s.attempt.await_stage(Stage::Restarted).await?;
+    s.open(None).await?.has_acl("an ACL without its repeated entries", &path, parse_acl(valid)).await
+}
+
+/// Each request on a znode that grants one permission to everyone, at each server.
+pub(super) async fn permissions(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let acl = |letter| format!("world:anyone:{letter},digest:alice:rwcda");
+    for letter in PERMISSIONS.chars() {
+        client.ok("a znode", create_guarded(&s.path(&letter.to_string()), &acl(letter))).await?;
+    }
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.attempt.await_stage(stage).await?;
+        for (node, letter) in s.context.nodes().into_iter().cycle().zip(PERMISSIONS.repeat(2).chars()) {
+            let (mut client, path) = (s.open(Some(node)).await?, s.path(&letter.to_string()));
+            let child = format!("{path}/child");
+            let requests = [
+                ("r", exists(&path), OK),
+                ("r", Request::GetData(reading(&path)), OK),
+                ("r", Request::GetChildren(reading(&path)), OK),
+                ("r", Request::GetChildren2(reading(&path)), OK),
+                ("r", Request::GetAllChildrenNumber(on(&path)), OK),
+                ("r", Request::MultiRead(MultiRequest { ops: vec![Request::GetData(reading(&path))] }), OK),
+                ("r", multi([check(&path, -1)]), OK),
+                ("ra", Request::GetAcl(on(&path)), OK),
+                ("w", set(&path), OK),
+                ("w", multi([set(&path)]), OK),
+                ("c", create_as(&child, CreateMode::PersistentSequential), OK),
+                ("d", delete(&child), "NoNode"),
+                ("a", set_acl(&path, &acl(letter)), OK),
+            ];
+            for (needs, request, allowed) in requests {
+                let expected = if needs.contains(letter) { allowed } else { DENIED };
+                client.gets(&format!("the permission {letter}"), request, expected).await?;
+            }
+            match letter {
+                'r' => {
+                    client
+                        .has_acl("a hidden hash", &path, parse_acl("world:anyone:r,digest:alice:x:rwcda"))
+                        .await?
+                }
+                'a' => client.has_acl("an admin's view", &path, parse_acl(&acl(letter))).await?,
+                _ => {}
+            }
+            client.ok("a session", Request::CloseSession(())).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Identities add up, belong to a connection, and reach the leader from each server.
+pub(super) async fn identities(s: &mut Script) -> Step {
+    s.begin().await?;
+    for node in s.context.nodes() {
+        let (mut client, path) = (s.open(Some(node)).await?, s.path(&node.to_string()));
+        client.gets("an address", auth("ip", "1.2.3.4"), OK).await?;
+        client.gets("auth with only an address", create_guarded(&path, "auth::rwa"), INVALID).await?;
+        for user in ["alice", "bob", "alice"] {
+            client.log_in(user).await?;
+        }
+        let found = client.identities().await?;
+        let users: Vec<_> = found.iter().filter(|it| it.0 == "digest").map(|it| it.1.as_str()).collect();
+        same("the users, and the number of identities", (users, found.len()), (vec!["alice", "bob"], 3))?;
+        client.gets("auth", create_guarded(&path, "auth::rwa"), OK).await?;
+        client.has_acl("what auth stands for", &path, parse_acl("digest:alice:rwa,digest:bob:rwa")).await?;
+
+        let mut next = s.connect(Some(node), client.resumption()).await?;
+        next.gets("a wrong password", auth("digest", "alice:other"), OK).await?;
+        for request in [set(&path), Request::GetData(reading(&path))] {
+            next.gets("the identities of the last connection", request, DENIED).await?;
+        }
+        next.log_in("bob").await?;
+        next.gets("one of the users", set(&path), OK).await?;
+        if s.context.settings.contains_key(SUPER_DIGEST) {
+            next.ok("an ACL for nobody", set_acl(&path, "digest:nobody:hash:r")).await?;
+            for (secret, expected) in [("other", DENIED), (PASSWORD, OK)] {
+                next.gets("the superuser", auth("digest", &format!("super:{secret}")), OK).await?;
+                next.gets("the superuser", set(&path), expected).await?;
+            }
+        }
+        next.gets("an unknown scheme", auth("unknown", "alice"), "AuthFailed").await?;
+        eventually!(s, "whether AuthFailed has closed the connection", next.is_closed().await?, true);
+    }
+    Ok(())
+}
+
+/// The `ip` scheme, with the address that the server sees.
+pub(super) async fn addresses(s: &mut Script) -> Step {
+    s.begin().await?;
+    for node in s.context.nodes() {
+        let mut client = s.open(Some(node)).await?;
+        let own = client.identities().await?;
+        same("a new connection's schemes", own.iter().map(|it| it.0.as_str()).collect(), vec!["ip"])?;
+        let Ok(own) = own[0].1.parse::<Ipv4Addr>() else { return Ok(()) };
+        let flipped = |bits: u32| Ipv4Addr::from(u32::from(own) ^ bits);
+        let mut networks = vec![
+            (own.to_string(), OK),
+            (flipped(1).to_string(), DENIED),
+            (format!("{}/31", flipped(1)), OK),
+            (format!("{}/31", flipped(2)), DENIED),
+            (format!("{}/9", flipped(1 << 22)), OK),
+            (format!("{}/9", flipped(1 << 23)), DENIED),
+            (format!("{}/0", flipped(u32::MAX)), OK),
+        ];
+        // The first releases of 3.9 know no IPv6.
+        if client.ask("IPv6", create_guarded(&s.path(&format!("ipv6-{node}")), "ip:::1:r")).await?.is_ok() {
+            let others = ["::/0", "1:2:3:4:5:6:7:8", "1:2:3::5:6:7:ffff/128", "fe80::/10"];
+            networks.extend(others.map(|network| (network.to_owned(), DENIED)));
+        }
+        for (number, (network, expected)) in networks.into_iter().enumerate() {
+            let (step, path) = (format!("{own} under ip:{network}"), s.path(&format!("{node}-{number}")));
+            client.gets(&step, create_guarded(&path, &format!("ip:{network}:rw")), OK).await?;
+            for request in [Request::GetData(reading(&path)), set(&path)] {
+                client.gets(&step, request, expected).await?;
+            }
+        }
+    }
+    Ok(())
+}

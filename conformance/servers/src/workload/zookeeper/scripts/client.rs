@@ -1,0 +1,323 @@
+//! The connections of a script. Nothing that they send is in the history, so it need not be valid.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_history::zookeeper::Op;
+use highwater_jute::connect::{
+    ConnectRequest, ConnectResponse, ReplyHeader, WatcherEvent, event, state, xid,
+};
+use highwater_jute::request::{
+    AuthRequest, CheckRequest, CreateRequest, CreateTtlRequest, DeleteRequest, MultiRequest, PathRequest,
+    ReadRequest, SetAclRequest, SetDataRequest,
+};
+use highwater_jute::response::OpResult;
+use highwater_jute::{Acl, CreateMode, Record, Request, Response, Stat};
+use tokio::time::Instant;
+
+use crate::workload::Context;
+use crate::workload::scripts::{Attempt, End, Step, same, sorted, wrong};
+use crate::workload::zookeeper::codec::{PASSWORD, error_name, parse_acl};
+use crate::workload::zookeeper::connection::{Broken, Connection, frame};
+use crate::workload::zookeeper::session::{exchange, read, write_request};
+
+/// The result of a request that succeeds.
+pub(super) const OK: &str = "Ok";
+
+/// A server that takes longer to open a session is asked again.
+const CONNECTING: Duration = Duration::from_secs(10);
+
+/// A client pings this often while it waits. Only the nemesis limits the wait.
+const PING: Duration = Duration::from_secs(2);
+
+pub(in crate::workload) struct Script {
+    pub(super) context: Context<Op>,
+    /// The path of its znode.
+    pub(super) root: String,
+    pub(super) has_ttl: bool,
+    pub(super) rng: Rng,
+    pub(super) attempt: Attempt,
+}
+
+/// A request for a new session with the longest timeout.
+pub(super) fn new_session() -> ConnectRequest {
+    ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout: i32::MAX,
+        session_id: 0,
+        password: vec![0; 16],
+        read_only: Some(false),
+    }
+}
+
+impl Script {
+    pub(super) fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.root)
+    }
+
+    /// Creates the script's znode. Returns the client that did.
+    pub(super) async fn begin(&mut self) -> Step<Client> {
+        let mut client = self.open(None).await?;
+        client.ok("the script's znode", create(&self.root)).await?;
+        Ok(client)
+    }
+
+    /// A new session on this server, or on any. It sees all earlier writes, since opening it is a write too.
+    pub(super) async fn open(&mut self, node: Option<Node>) -> Step<Client> {
+        self.connect(node, new_session()).await
+    }
+
+    pub(super) async fn connect(&mut self, node: Option<Node>, request: ConnectRequest) -> Step<Client> {
+        loop {
+            let node = node.or_else(|| self.rng.choice(self.context.nodes())).unwrap_or_default();
+            let deadline = Instant::now() + CONNECTING;
+            let opened = async {
+                let mut connection = Connection::open(node, &self.context.addresses[&node], deadline).await?;
+                let session = exchange(&mut connection, |out| request.write(out), deadline).await?;
+                Ok::<_, Broken>((connection, session))
+            };
+            match opened.await {
+                Ok((connection, session)) => {
+                    let (attempt, root) = (self.attempt.clone(), self.root.clone());
+                    return Ok(Client {
+                        connection,
+                        session,
+                        attempt,
+                        root,
+                        xid: 0,
+                        zxid: 0,
+                        events: Vec::new(),
+                    });
+                }
+                Err(broken) => self.attempt.retry(wrong(&format!("n{node}"), &broken, &"a session")).await?,
+            }
+        }
+    }
+}
+
+pub(super) struct Client {
+    connection: Connection,
+    pub(super) session: ConnectResponse,
+    attempt: Attempt,
+    root: String,
+    xid: i32,
+    /// That of the last response.
+    pub(super) zxid: i64,
+    events: Vec<WatcherEvent>,
+}
+
+impl Client {
+    pub(super) fn node(&self) -> Node {
+        self.connection.node
+    }
+
+    /// A request to go on with its session.
+    pub(super) fn resumption(&self) -> ConnectRequest {
+        let ConnectResponse { session_id, password, .. } = self.session.clone();
+        ConnectRequest { session_id, password, ..new_session() }
+    }
+
+    /// A server that loses its leader closes all connections, so that is no wrong response.
+    fn fail(&self, step: &str, broken: Broken) -> End {
+        if !matches!(broken, Broken::Invalid(_)) {
+            self.attempt.disturb();
+        }
+        wrong(step, &broken, &"a response")
+    }
+
+    pub(super) async fn send(&mut self, bytes: &[u8]) -> Result<(), Broken> {
+        self.connection.send(bytes, Instant::now() + 10 * CONNECTING).await
+    }
+
+    async fn send_request(&mut self, xid: i32, request: &Request) -> Result<(), Broken> {
+        let mut bytes = Vec::new();
+        frame(&mut bytes, |out| write_request(out, xid, request));
+        self.send(&bytes).await
+    }
+
+    /// The next frame that is no event and no response to a ping.
+    pub(super) async fn receive(&mut self) -> Result<(ReplyHeader, bytes::Bytes), Broken> {
+        loop {
+            let frame = match self.connection.receive(Instant::now() + PING).await {
+                Err(Broken::TimedOut) => {
+                    self.send_request(xid::PING, &Request::Ping(())).await?;
+                    continue;
+                }
+                frame => frame?,
+            };
+            let mut body = &frame[..];
+            let header: ReplyHeader = read(&mut body)?;
+            match header.xid {
+                xid::PING => {}
+                xid::NOTIFICATION if self.events.len() < 100_000 => self.events.push(read(&mut body)?),
+                _ => return Ok((header, frame.slice_ref(body))),
+            }
+        }
+    }
+
+    async fn exchange(&mut self, request: &Request) -> Result<Result<Response, String>, Broken> {
+        self.xid += 1;
+        let xid = match request {
+            Request::Auth(_) => xid::AUTH,
+            Request::SetWatches(_) | Request::SetWatches2(_) => xid::SET_WATCHES,
+            _ => self.xid,
+        };
+        self.send_request(xid, request).await?;
+        let (header, body) = self.receive().await?;
+        self.zxid = header.zxid;
+        match header.err {
+            _ if header.xid != xid => Err(Broken::Invalid(format!("the xid {} for {xid}", header.xid))),
+            0 => Response::read(request.op(), &mut &body[..])
+                .map(Ok)
+                .map_err(|error| Broken::Invalid(error.to_string())),
+            code => Ok(Err(error_name(code))),
+        }
+    }
+
+    /// Returns the response, or the name of its error.
+    pub(super) async fn ask(&mut self, step: &str, request: Request) -> Step<Result<Response, String>> {
+        let step = format!("{} for {step}", request.op());
+        self.attempt.note_wait(format!("{step}: no response"))?;
+        let result = self.exchange(&request).await.map_err(|broken| self.fail(&step, broken))?;
+        if matches!(result.as_ref().map_err(String::as_str), Err("SessionExpired" | "ThrottledOp")) {
+            self.attempt.disturb();
+        }
+        Ok(result)
+    }
+
+    pub(super) async fn ok(&mut self, step: &str, request: Request) -> Step<Response> {
+        let op = request.op();
+        self.ask(step, request).await?.map_err(|error| wrong(&format!("{op} for {step}"), &error, &OK))
+    }
+
+    /// Sends a request that must get this error, or [`OK`]. A multi gets the results of its operations.
+    pub(super) async fn gets(&mut self, step: &str, request: Request, expected: &str) -> Step {
+        let op = request.op();
+        let result = |one: &OpResult| error_name(if let OpResult::Error(code) = one { *code } else { 0 });
+        let found = match self.ask(step, request).await? {
+            Ok(Response::Multi(multi) | Response::MultiRead(multi)) => {
+                multi.results.iter().map(result).collect::<Vec<_>>().join(" ")
+            }
+            Ok(_) => OK.to_owned(),
+            Err(error) => error,
+        };
+        same(&format!("{op} for {step}"), found.as_str(), expected)
+    }
+
+    pub(super) async fn is_closed(&mut self) -> Step<bool> {
+        self.attempt.note_wait("a response or the end of the connection".to_owned())?;
+        match self.exchange(&exists("/")).await {
+            Ok(_) => Ok(false),
+            Err(Broken::Closed(_)) => Ok(true),
+            Err(broken) => Err(self.fail("a connection that should be closed", broken)),
+        }
+    }
+
+    pub(super) async fn log_in(&mut self, user: &str) -> Step {
+        self.gets("a user", auth("digest", &format!("{user}:{PASSWORD}")), OK).await
+    }
+
+    pub(super) async fn stat(&mut self, path: &str) -> Step<Option<Stat>> {
+        match self.ask("a znode", exists(path)).await? {
+            Ok(Response::Exists(stat)) => Ok(Some(stat)),
+            Err(error) if error == "NoNode" => Ok(None),
+            other => Err(wrong("exists for a znode", &other, &"a stat or NoNode")),
+        }
+    }
+
+    /// The sorted list in a response to getChildren or getEphemerals.
+    pub(super) async fn list(&mut self, request: Request) -> Step<Vec<String>> {
+        match self.ok("a list", request).await? {
+            Response::GetChildren(it) | Response::GetEphemerals(it) => Ok(sorted(it.children)),
+            other => Err(wrong("a list", &other, &"names")),
+        }
+    }
+
+    /// Sends a write, which must cause exactly these events under the script's znode, in any order.
+    pub(super) async fn fires(&mut self, step: &str, request: Request, expected: &[&str]) -> Step {
+        self.ok(step, request).await?;
+        self.ok(step, Request::Sync(on("/"))).await?;
+        let words = |it: WatcherEvent| {
+            let kind = match it.kind {
+                _ if it.state != state::SYNC_CONNECTED => "another state",
+                event::NODE_CREATED => "created",
+                event::NODE_DELETED => "deleted",
+                event::NODE_DATA_CHANGED => "changed",
+                event::NODE_CHILDREN_CHANGED => "children",
+                _ => "another type",
+            };
+            Some(format!("{kind} .{}", it.path.strip_prefix(&self.root)?))
+        };
+        let found = sorted(self.events.drain(..).filter_map(words));
+        same(&format!("the events after {step}"), found, sorted(expected.iter().map(|it| (*it).to_owned())))
+    }
+}
+
+pub(super) fn on(path: &str) -> PathRequest {
+    PathRequest { path: path.to_owned() }
+}
+
+pub(super) fn reading(path: &str) -> ReadRequest {
+    ReadRequest { path: path.to_owned(), watch: false }
+}
+
+pub(super) fn watching(path: &str) -> ReadRequest {
+    ReadRequest { watch: true, ..reading(path) }
+}
+
+pub(super) fn exists(path: &str) -> Request {
+    Request::Exists(reading(path))
+}
+
+pub(super) fn creation(path: &str, mode: CreateMode) -> CreateRequest {
+    CreateRequest {
+        path: path.to_owned(),
+        data: Some(b"first".to_vec()),
+        acl: Acl::open(),
+        flags: mode.flags(),
+    }
+}
+
+pub(super) fn create(path: &str) -> Request {
+    create_as(path, CreateMode::Persistent)
+}
+
+pub(super) fn create_as(path: &str, mode: CreateMode) -> Request {
+    let request = creation(path, mode);
+    if mode == CreateMode::Container { Request::CreateContainer(request) } else { Request::Create(request) }
+}
+
+pub(super) fn create_ttl(path: &str, mode: CreateMode, ttl: i64) -> Request {
+    let CreateRequest { path, data, acl, flags } = creation(path, mode);
+    Request::CreateTtl(CreateTtlRequest { path, data, acl, flags, ttl })
+}
+
+pub(super) fn create_guarded(path: &str, acl: &str) -> Request {
+    Request::Create(CreateRequest { acl: parse_acl(acl), ..creation(path, CreateMode::Persistent) })
+}
+
+pub(super) fn delete(path: &str) -> Request {
+    Request::Delete(DeleteRequest { path: path.to_owned(), version: -1 })
+}
+
+pub(super) fn set(path: &str) -> Request {
+    Request::SetData(SetDataRequest { path: path.to_owned(), data: Some(b"next".to_vec()), version: -1 })
+}
+
+pub(super) fn set_acl(path: &str, acl: &str) -> Request {
+    Request::SetAcl(SetAclRequest { path: path.to_owned(), acl: parse_acl(acl), version: -1 })
+}
+
+pub(super) fn check(path: &str, version: i32) -> Request {
+    Request::Check(CheckRequest { path: path.to_owned(), version })
+}
+
+pub(super) fn multi<const N: usize>(ops: [Request; N]) -> Request {
+    Request::Multi(MultiRequest { ops: ops.into() })
+}
+
+pub(super) fn auth(scheme: &str, secret: &str) -> Request {
+    Request::Auth(AuthRequest { kind: 0, scheme: scheme.to_owned(), auth: secret.into() })
+}

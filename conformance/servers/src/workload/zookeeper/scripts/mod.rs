@@ -1,0 +1,68 @@
+//! The [scripts](crate::workload::scripts) of ZooKeeper's protocol. Each has a top-level znode to itself.
+
+mod acls;
+mod client;
+mod sessions;
+mod watches;
+mod znodes;
+
+use std::time::Duration;
+
+use highwater_conformance_history::zookeeper::Op;
+
+use super::ZooKeeper;
+use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
+use crate::workload::{Context, Nemesis, Requirement, Stop};
+use client::Script;
+
+/// Earlier releases lack some requests, and check fewer ACLs.
+const CURRENT: (u32, u32) = (3, 9);
+
+const ZNODES: Requirement = ("clients/responses/6", "that requests about znodes get ZooKeeper's responses");
+const ACLS: Requirement = ("clients/responses/7", "that ACLs allow and deny what they do in ZooKeeper");
+const SESSIONS: Requirement =
+    ("clients/responses/8", "that sessions, connections and their watches behave as in ZooKeeper");
+
+impl Scripted for ZooKeeper {
+    type Script = Script;
+
+    const SCRIPTS: Table<Script> = table! {
+        ZNODES => znodes::{paths, modes, multis, large_znodes, containers};
+        ACLS => acls::{invalid_acls, permissions, identities, addresses};
+        SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
+        SESSIONS => watches::{watch_modes, restored_watches, guarded_watches};
+    };
+
+    /// By default ZooKeeper looks for empty containers once a minute.
+    const PATIENCE: Duration = Duration::from_secs(90);
+
+    fn context(&self) -> &Context<Op> {
+        &self.context
+    }
+
+    fn script(&self, name: &str, attempt: Attempt) -> Script {
+        Script {
+            context: self.context.clone(),
+            root: format!("/{name}"),
+            has_ttl: self.requests.layout.has_ttl,
+            rng: self.requests.rng.clone(),
+            attempt,
+        }
+    }
+}
+
+pub(super) async fn run(workload: &mut ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    if workload.context.is_shared {
+        return Ok(());
+    }
+    if workload.requests.layout.release < CURRENT {
+        workload
+            .context
+            .statuses
+            .leave_out("scripts, since the servers do not report 3.9 or later".to_owned());
+        return Ok(());
+    }
+    workload.context.recorder.close();
+    let is_clean = workload.requests.rng.bool();
+    scripts::run(workload, nemesis, is_clean).await
+}

@@ -1,0 +1,229 @@
+//! Scripts about paths, the kinds of znode, multis and large znodes.
+
+use highwater_jute::CreateMode::{
+    Container, Ephemeral, Persistent, PersistentSequential, PersistentSequentialWithTtl, PersistentWithTtl,
+};
+use highwater_jute::request::{CreateRequest, MultiRequest, SetDataRequest};
+use highwater_jute::response::{NumberResponse, OpResult, PathResponse};
+use highwater_jute::{Request, Response};
+
+use super::client::{
+    OK, Script, check, create, create_as, create_ttl, creation, delete, exists, multi, on, reading, set,
+    set_acl,
+};
+use crate::client::now;
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::zookeeper::requests::OPEN;
+
+const BAD: &str = "BadArguments";
+
+/// A time to live that a script waits for, and the longest that ZooKeeper accepts.
+const SHORT_MS: u16 = 1500;
+const TTL_MAX: i64 = (1 << 40) - 1;
+
+/// Just under the default of `jute.maxbuffer`.
+const LARGE_BYTES: u32 = 1_000_000;
+
+pub(super) async fn paths(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let characters =
+        "\0\u{1}\u{1f}\u{7f}\u{9f}\u{e000}\u{f8ff}\u{fff0}\u{1f600}".chars().map(|one| format!("a{one}"));
+    for name in characters.chain(["", ".", ".."].map(str::to_owned)) {
+        let (step, path) = (format!("the name {name:?}"), s.path(&name));
+        for request in [create(&path), set(&path), set_acl(&path, OPEN)] {
+            client.gets(&step, request, BAD).await?;
+        }
+        client.gets(&step, multi([check(&path, -1)]), BAD).await?;
+        client.gets(&step, Request::GetData(reading(&path)), "NoNode").await?;
+    }
+    for request in [create("relative"), set("relative"), delete("relative"), delete(&s.path("\0"))] {
+        client.gets("a relative path or a null character", request, BAD).await?;
+    }
+    client.gets("a null character", exists(&s.path("\0")), BAD).await?;
+    client.gets("an empty name in the middle", set(&s.path("/a")), BAD).await?;
+    for path in ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
+        client.gets(path, delete(path), BAD).await?;
+        client.gets(path, create(path), "NodeExists").await?;
+    }
+    let long = "n".repeat(5000);
+    let names =
+        sorted([" ", "~", "\u{a0}", "\u{d7ff}", "\u{f900}", "\u{ffef}", "...", ".a", "a.", "a", "A", &long]);
+    for name in &names {
+        client.gets("an unusual name", create(&s.path(name)), OK).await?;
+    }
+    let deep = (0..60).map(|depth| s.path(&format!("a{}", "/a".repeat(depth + 1)))).collect::<Vec<_>>();
+    let ops = deep.iter().map(|path| create(path)).collect();
+    client.ok("a deep tree", Request::Multi(MultiRequest { ops })).await?;
+    let synced = client.ok("a path", Request::Sync(on(&s.root))).await?;
+    same("the path that sync returns", synced, Response::Sync(PathResponse { path: s.root.clone() }))?;
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    for node in s.context.nodes() {
+        let mut client = s.open(Some(node)).await?;
+        let found = client.list(Request::GetChildren(reading(&s.root))).await?;
+        same("the unusual names", &found.iter().map(String::as_str).collect::<Vec<_>>(), &names)?;
+        let found = client.ok("a deep tree", Request::GetAllChildrenNumber(on(&s.root))).await?;
+        let number = (names.len() + deep.len()) as i32;
+        same("the number of descendants", found, Response::GetAllChildrenNumber(NumberResponse { number }))?;
+        let found = client.list(Request::GetChildren(reading("/zookeeper"))).await?;
+        same("the built-in znodes", found.join(" ").as_str(), "config quota")?;
+    }
+    Ok(())
+}
+
+/// Flags, times to live and sequence numbers.
+pub(super) async fn modes(s: &mut Script) -> Step {
+    let (mut client, path) = (s.begin().await?, s.path(""));
+    let name = s.path("a");
+    for flags in [-1, 7] {
+        let request = Request::Create(CreateRequest { flags, ..creation(&name, Persistent) });
+        client.gets("unknown flags", request, BAD).await?;
+    }
+    let refusal = if s.has_ttl { BAD } else { "Unimplemented" };
+    for ttl in [0, -1, TTL_MAX + 1] {
+        client.gets("an invalid time to live", create_ttl(&name, PersistentWithTtl, ttl), refusal).await?;
+    }
+    client.gets("no time to live", create_as(&name, PersistentWithTtl), refusal).await?;
+    client.gets("a time to live for another mode", create_ttl(&name, Ephemeral, 1000), BAD).await?;
+    let last = match s.has_ttl {
+        true => create_ttl(&path, PersistentSequentialWithTtl, TTL_MAX),
+        false => create_as(&path, PersistentSequential),
+    };
+    for request in [create_as(&path, PersistentSequential), create_as(&name, Container), last] {
+        client.ok("a sequence number as a name, or a container", request).await?;
+    }
+    client.gets("a container's name", create(&name), "NodeExists").await?;
+    client.ok("the first znode", delete(&s.path("0000000000"))).await?;
+    let mut stats = Vec::new();
+    for name in ["a", "0000000002"] {
+        let stat = client.stat(&s.path(name)).await?;
+        let found = stat.map(|it| (it.ephemeral_owner, it.ctime.abs_diff(now()) < 3_600_000));
+        same("a znode's owner, and whether it is recent", found, Some((0, true)))?;
+        stats.push((name, stat));
+    }
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    for (number, node) in (3..).zip(s.context.nodes()) {
+        let mut client = s.open(Some(node)).await?;
+        for (name, stat) in &stats {
+            same("a znode's stat", &client.stat(&s.path(name)).await?, stat)?;
+        }
+        let created = client.ok("a sequential znode", create_as(&path, PersistentSequential)).await?;
+        let expected = PathResponse { path: format!("{path}{number:010}") };
+        same("the next sequence number", created, Response::Create(expected))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn multis(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let [a, below, b, ephemeral] = ["a", "a/b", "b", "e"].map(|name| s.path(name));
+    client.gets("no operations", multi([]), "").await?;
+    let failing = [
+        (multi([create(&a), create(&a), set(&a)]), "Ok NodeExists RuntimeInconsistency"),
+        (multi([create(&a), create(&below), delete(&a)]), "Ok Ok NotEmpty"),
+        (multi([create(&a), set(&a), check(&a, 0)]), "Ok Ok BadVersion"),
+        (multi([create_as(&a, Ephemeral), create(&below)]), "Ok NoChildrenForEphemerals"),
+        (multi([create_as(&a, PersistentSequential), check(&a, -1)]), "Ok NoNode"),
+    ];
+    let before = client.stat(&s.root).await?;
+    for (request, results) in failing {
+        client.gets("an operation that fails", request, results).await?;
+    }
+    same("the parent after failed multis", client.stat(&s.root).await?, before)?;
+    let third = if s.has_ttl { create_ttl(&b, PersistentWithTtl, TTL_MAX) } else { create(&b) };
+    let all = multi([create_as(&a, Container), create(&below), third, set(&b), check(&b, 1), delete(&b)]);
+    client.gets("each kind of operation", all, "Ok Ok Ok Ok Ok Ok").await?;
+    client
+        .gets("an ephemeral znode", multi([create_as(&ephemeral, Ephemeral), set(&ephemeral)]), "Ok Ok")
+        .await?;
+    client.ok("a session", Request::CloseSession(())).await?;
+
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.attempt.await_stage(stage).await?;
+        let ops = vec![
+            Request::GetData(reading(&b)),
+            Request::GetChildren(reading(&s.root)),
+            Request::GetData(reading(&below)),
+        ];
+        let found = s.open(None).await?.ok("three reads", Request::MultiRead(MultiRequest { ops })).await?;
+        let is_right = |results: &[OpResult]| {
+            matches!(results, [OpResult::Error(_), OpResult::GetChildren(list), OpResult::GetData(read)]
+                if list.children == ["a"] && read.data.as_deref() == Some(b"first"))
+        };
+        if !matches!(&found, Response::MultiRead(multi) if is_right(&multi.results)) {
+            return Err(wrong("the results of a multi-read", &found, &"an error, one child and its data"));
+        }
+    }
+    Ok(())
+}
+
+/// A server misses the largest writes, and reads them from its files later.
+pub(super) async fn large_znodes(s: &mut Script) -> Step {
+    let data = |step: u32| (0..LARGE_BYTES).map(|place| (place * step % 251) as u8).collect::<Vec<_>>();
+    let paths = ["a", "b"].map(|name| s.path(name));
+    let large = |path| Request::Create(CreateRequest { data: Some(data(1)), ..creation(path, Persistent) });
+    s.begin().await?.ok("a megabyte", large(&paths[0])).await?;
+
+    s.attempt.await_stage(Stage::NodeLost).await?;
+    let mut client = s.open(None).await?;
+    client.ok("a megabyte", large(&paths[1])).await?;
+    let request = SetDataRequest { path: paths[1].clone(), data: Some(data(2)), version: 0 };
+    client.ok("a megabyte", Request::SetData(request)).await?;
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    for node in s.context.nodes() {
+        let mut client = s.open(Some(node)).await?;
+        for (step, path) in (1..).zip(&paths) {
+            let found = client.ok("a megabyte", Request::GetData(reading(path))).await?;
+            let is_intact = matches!(found, Response::GetData(it) if it.data == Some(data(step)));
+            same("whether a megabyte is intact", is_intact, true)?;
+        }
+    }
+    Ok(())
+}
+
+/// The leader deletes empty containers and idle TTL znodes, also those from before its restart, and no others.
+pub(super) async fn containers(s: &mut Script) -> Step {
+    if !s.has_ttl {
+        return Ok(());
+    }
+    let (mut client, root) = (s.begin().await?, s.root.clone());
+    let path = |name: &str| format!("{root}/{name}");
+    let timed = |name, ttl: i64| create_ttl(&path(name), PersistentWithTtl, ttl);
+    for name in ["emptied", "full", "unused"] {
+        client.ok("a container", create_as(&path(name), Container)).await?;
+    }
+    for name in ["emptied/a", "full/a", "full/b", "plain", "plain/a"] {
+        client.ok("a child", create(&path(name))).await?;
+    }
+    for name in ["parent", "orphaned"] {
+        let both = multi([timed(name, 1), create(&path(&format!("{name}/a")))]);
+        client.gets("a TTL znode with a child", both, "Ok Ok").await?;
+    }
+    client.ok("a long time to live", timed("young", 3_600_000)).await?;
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let mut client = s.open(None).await?;
+    for name in ["full/b", "plain/a", "emptied/a", "orphaned/a"] {
+        client.ok("a child", delete(&path(name))).await?;
+    }
+    // Two writes in a row must take less than the time to live.
+    s.attempt.set_deadline(u64::from(SHORT_MS) / 2);
+    let both = multi(["written", "idle"].map(|name| timed(name, SHORT_MS.into())));
+    client.gets("two TTL znodes", both, "Ok Ok").await?;
+    let kept = ["full", "parent", "plain", "unused", "written", "young"];
+    let mut found;
+    eventually!(
+        s,
+        "the znodes that should be gone",
+        {
+            s.attempt.set_deadline(u64::from(SHORT_MS) / 2);
+            client.ok("a TTL znode that is in use", set(&path("written"))).await?;
+            found = client.list(Request::GetChildren(reading(&root))).await?;
+            found.iter().filter(|name| !kept.contains(&name.as_str())).cloned().collect::<Vec<_>>()
+        },
+        Vec::new()
+    );
+    same("the znodes that are left", found.join(" "), kept.join(" "))
+}
