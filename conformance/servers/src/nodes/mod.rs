@@ -62,6 +62,8 @@ pub(crate) struct Nodes {
     pub(crate) deadline: Instant,
     /// When the last check for connections that bypass the proxies ran, unless cuts are trusted.
     audited: Option<Instant>,
+    /// Where nodes were connected to since then. Reading that takes so long that doing it for each link would draw a cut out.
+    peers: BTreeMap<i32, BTreeSet<std::net::SocketAddr>>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
@@ -120,6 +122,7 @@ impl Nodes {
             paused: BTreeSet::new(),
             deadline: Instant::now(),
             audited: Some(Instant::now()),
+            peers: BTreeMap::new(),
             is_used: false,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
@@ -245,7 +248,7 @@ impl Nodes {
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
-            return self.audit_if_due(AUDIT);
+            return self.audit_if_due();
         };
         self.processes.remove(&who);
         let instance = self.instance(who);
@@ -347,7 +350,8 @@ impl Nodes {
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
-        self.audit_if_due(Duration::ZERO)
+        self.audit_if_due()?;
+        self.audited.map_or(Ok(()), |_| self.refuse_bypass(from, to).and(self.refuse_bypass(to, from)))
     }
 
     /// Ends the checks for connections that bypass the proxies, which take long if there are many sockets.
@@ -355,22 +359,24 @@ impl Nodes {
         self.audited = None;
     }
 
-    fn audit_if_due(&mut self, interval: Duration) -> Result<(), Fault> {
-        if self.audited.is_some_and(|last| last.elapsed() >= interval) { self.audit() } else { Ok(()) }
+    fn audit_if_due(&mut self) -> Result<(), Fault> {
+        if self.audited.is_some_and(|last| last.elapsed() >= AUDIT) { self.audit() } else { Ok(()) }
     }
 
     /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
     pub(crate) fn audit(&mut self) -> Result<(), Fault> {
         self.audited = self.audited.map(|_| Instant::now());
-        let cut = self.cuts.iter().filter(|cuts| cuts.network.is_none()).flat_map(Cuts::all);
+        self.peers.clear();
+        let cut = self.cuts.iter().flat_map(Cuts::all);
         let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
         both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to))
     }
 
-    fn refuse_bypass(&self, from: i32, to: i32) -> Result<(), Fault> {
-        let Some(process) = self.processes.get(&ProcessRef::Node(from)) else { return Ok(()) };
+    fn refuse_bypass(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+        let process = self.processes.get(&ProcessRef::Node(from)).filter(|_| self.messages().is_some());
+        let Some(process) = process else { return Ok(()) };
         let site = &self.layout.sites[&ProcessRef::Node(to)];
-        let mut peers = process.tree().peers();
+        let mut peers = self.peers.entry(from).or_insert_with(|| process.tree().peers()).clone();
         peers.retain(|peer| Some(peer.ip().to_string()) != site.proxy_host);
         match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
             None => Ok(()),
