@@ -88,6 +88,7 @@ const DROPS_CLIENTS: Requirement = (
     "clients/recovery/5",
     "that a server without a leader closes its connections, since their sessions expire elsewhere",
 );
+const RESIGNS: Requirement = ("kraft/check-quorum/1", "that a leader resigns if no majority fetches from it");
 const DELETES_OFFSETS: Requirement = (
     "clients/group/6",
     "no offset, or a consumer would skip the first records of a new topic with that name",
@@ -122,6 +123,8 @@ struct Context<T> {
     is_shared: bool,
     /// Whether nodes may lose their disks in this round.
     has_wipes: bool,
+    /// Whether nodes are killed during the scripts, where they could also be stopped cleanly or left running.
+    has_crashes: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.
     slowdown: u32,
 }
@@ -161,7 +164,7 @@ trait Workload: Sized {
     const UNHEARD_FOLLOWER: &str;
 
     /// Draws the settings for a cluster of this size. Those that the launch file does not admit are left out.
-    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)>;
+    fn settings(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)>;
 
     /// Creates the topics or znodes, and starts the clients.
     async fn start(
@@ -186,6 +189,11 @@ trait Workload: Sized {
     /// A client that this node must stop serving once it is cut off from the others.
     fn dropped_by_isolated(_: Node) -> Option<String> {
         None
+    }
+
+    /// Whether this node, which has no quorum, says that it is the active controller.
+    async fn is_still_controller(&self, _: Node) -> bool {
+        false
     }
 
     /// Whether the nodes send messages for this cause.

@@ -76,6 +76,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.context.nodes()
     }
 
+    /// How many of the first nodes vote.
+    pub(super) fn voters(&self) -> usize {
+        self.context.voters
+    }
+
     pub(super) fn others(&self, node: Node) -> Vec<Node> {
         self.all().into_iter().filter(|other| *other != node).collect()
     }
@@ -258,6 +263,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     /// Whether the nodes' messages pass through proxies.
     pub(super) fn has_proxies(&self) -> bool {
         self.messages.is_some()
+    }
+
+    pub(super) fn messages(&self) -> Option<Messages> {
+        self.messages.clone()
     }
 
     /// Sets a rule for single messages, in the text form of `highwater-proxy`. It lasts until [`release`](Self::release).

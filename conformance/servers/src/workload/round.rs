@@ -27,8 +27,9 @@ use crate::starter::Starter;
 use crate::wire::Wire;
 use crate::{Launch, Simulated};
 
-/// The cluster sizes of consecutive seeds. Seed 1 has three nodes.
-const SIZES: [usize; 12] = [3, 3, 1, 4, 3, 5, 2, 3, 4, 3, 5, 6];
+/// The nodes and voters of consecutive seeds, so that a short run has each kind of cluster. Seed 1 has three nodes.
+const SIZES: [(usize, usize); 12] =
+    [(3, 3), (3, 3), (1, 1), (4, 3), (3, 3), (5, 5), (2, 2), (3, 3), (4, 4), (3, 3), (5, 3), (6, 5)];
 
 /// How long the clients may take to succeed for the first time, before the faults begin anyway.
 const WARM_UP: Duration = Duration::from_secs(30);
@@ -63,6 +64,8 @@ pub(super) struct Played {
     /// What the proxies found.
     pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) notes: BTreeSet<String>,
+    /// See [`Statuses::lack`].
+    pub(super) lacks: BTreeSet<String>,
     pub(super) warnings: Vec<Anomaly>,
 }
 
@@ -132,6 +135,7 @@ pub(super) fn play<W: Workload>(
         },
         is_shared: nodes.is_none(),
         has_wipes: size >= 3 && can.contains(&Capability::LostDisks) && rng.bool(),
+        has_crashes: matches!(round.seed % 4, 0 | 3),
         slowdown: round.slowdown,
     };
     let recorder = context.recorder.clone();
@@ -139,7 +143,11 @@ pub(super) fn play<W: Workload>(
         Nemesis::new(context.clone(), nodes, can, goes_on, Instant::now() + round.time + OVERTIME);
     let mut inconclusive = None;
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
-        Err(Stop::Violated(requirement, found)) => statuses.violate(requirement, found),
+        Err(Stop::Violated(requirement, found)) => {
+            statuses
+                .leave_out(format!("the rest of a cluster's checks, after it violated {}", requirement.0));
+            statuses.violate(requirement, found);
+        }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
         Ok(()) => {}
     }
@@ -166,6 +174,7 @@ pub(super) fn play<W: Workload>(
         inconclusive,
         violations,
         notes: statuses.notes(),
+        lacks: statuses.lacks(),
         warnings: statuses.warnings(),
     })
 }
@@ -217,11 +226,11 @@ fn draw<W: Workload>(
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Shape, Fault> {
-    let drawn = SIZES[(round.seed % SIZES.len() as u64) as usize];
+    let (drawn, voters) = SIZES[(round.seed % SIZES.len() as u64) as usize];
     let size = round.nodes.map_or_else(|| launch.nearest_size(drawn), usize::from);
     launch.admit(size, BTreeMap::new())?;
     let mut settings = BTreeMap::new();
-    for (key, value) in W::settings(rng, size) {
+    for (key, value) in W::settings(rng, size, round.seed) {
         match launch.admit(size, [(key.to_owned(), value)].into()) {
             Ok(admitted) => settings.extend(admitted),
             Err(_) => statuses.leave_out(format!(
@@ -231,9 +240,10 @@ fn draw<W: Workload>(
         }
     }
     let ids: Vec<i32> = (1..).take(size).collect();
-    // Beside three voters, nodes can fail without the quorum, and follow it as observers.
-    let has_roles = (launch.has_roles() || launch.has_observers()) && rng.bool();
-    let non_voters: Vec<i32> = ids.iter().copied().skip(3).filter(|_| has_roles).collect();
+    // The other nodes can fail without the quorum, and follow it as observers.
+    let has_roles = launch.has_roles() || launch.has_observers();
+    let voters = if size == drawn { voters } else { rng.choice([3, size]).unwrap_or(size) };
+    let non_voters: Vec<i32> = ids.iter().copied().skip(voters).filter(|_| has_roles).collect();
     Ok(Shape { ids, non_voters, settings })
 }
 

@@ -36,6 +36,7 @@ struct Judged {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
+    lacks: BTreeSet<String>,
     warnings: BTreeMap<&'static str, String>,
 }
 
@@ -47,6 +48,8 @@ struct Totals {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
+    /// What every cluster has lacked.
+    lacks: BTreeSet<String>,
     /// One for each clause, and for each kind of cycle.
     warnings: BTreeMap<&'static str, String>,
     /// Why a cluster did not start.
@@ -134,7 +137,8 @@ pub(super) fn run<W: Workload>(
 
 impl Totals {
     fn add(&mut self, number: u64, judged: Judged) {
-        let Judged { report, nodes, operations, faults, notes, warnings } = judged;
+        let Judged { report, nodes, operations, faults, notes, lacks, warnings } = judged;
+        self.lacks = if self.sizes.is_empty() { lacks } else { &self.lacks & &lacks };
         self.sizes.push((number, nodes));
         self.operations += operations;
         self.faults += faults;
@@ -163,7 +167,7 @@ impl Totals {
         self.report.title =
             format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
         self.report.notes.extend(self.warnings.into_values());
-        self.report.notes.extend(self.notes);
+        self.report.notes.extend(&self.notes | &self.lacks);
         Ok(self.report)
     }
 }
@@ -185,6 +189,7 @@ impl Judge<'_> {
             operations: played.history.len() - played.faults,
             faults: played.faults,
             notes: played.notes,
+            lacks: played.lacks,
             warnings: findings
                 .warnings
                 .iter()

@@ -9,7 +9,9 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
-use super::{DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Requirement, Statuses, Stop, Workload};
+use super::{
+    DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Requirement, Statuses, Stop, Workload,
+};
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
 const FAILOVER: Duration = Duration::from_secs(12);
@@ -18,7 +20,7 @@ const FAILOVER: Duration = Duration::from_secs(12);
 pub(super) const STALLED: Duration = Duration::from_secs(8);
 
 /// How long a sequence waits for a message that its rule matches.
-const MATCH: Duration = Duration::from_secs(5);
+pub(super) const MATCH: Duration = Duration::from_secs(5);
 
 /// A response that was on its way when its node was lost has arrived by then.
 const IN_FLIGHT: Duration = Duration::from_millis(300);
@@ -69,6 +71,8 @@ enum Sequence {
     TornWrite,
     /// Random links are cut.
     Partition,
+    /// The leader is cut off with as many nodes as are no quorum, and one of those may restart.
+    Minority,
     /// A node stops cleanly.
     CleanRestart,
     /// A node of a healthy cluster loses its disk.
@@ -92,10 +96,16 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::Outage, 1, &[Processes], 1),
     (Sequence::TornWrite, 1, &[Processes], 1),
     (Sequence::Partition, 2, &[Links], 2),
+    (Sequence::Minority, 4, &[Links], 1),
     (Sequence::CleanRestart, 1, &[GracefulStop], 1),
     (Sequence::LostDisk, 3, &[LostDisks], 1),
     (Sequence::Messages, 2, &[Links], 7),
 ];
+
+/// Puts these nodes into one of a workload's rules for messages.
+pub(super) fn rule_for(rule: &str, leader: Node, follower: Node) -> String {
+    rule.replace("LEADER_NODE", &format!("n{leader}")).replace("FOLLOWER_NODE", &format!("n{follower}"))
+}
 
 struct Schedule<'a, 'n, W: Workload> {
     workload: &'a W,
@@ -129,6 +139,10 @@ pub(super) async fn run<W: Workload>(
         if next.is_empty() {
             next.clone_from(&possible);
             schedule.rng.shuffle(&mut next);
+            // Few clusters are large enough for it, so it comes early.
+            if possible.contains(&Sequence::Minority) {
+                next.insert(next.len() - 2, Sequence::Minority);
+            }
         }
         if let Some(sequence) = next.pop() {
             if sequence != Sequence::Messages
@@ -223,6 +237,39 @@ impl<W: Workload> Schedule<'_, '_, W> {
         if !self.nemesis.can(Links) {
             return self.nemesis.kill(&[node]);
         }
+        self.require_dropped(node, client).await
+    }
+
+    async fn isolate_minority(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
+        self.await_health().await?;
+        let leaders = self.workload.leaders();
+        let role = if leaders.contains_key(MAIN_ROLE) { MAIN_ROLE } else { role };
+        let leader = leaders.get(role).copied().unwrap_or(leader);
+        let (all, count) = (self.nemesis.all(), self.nemesis.voters());
+        let mut voters: Vec<Node> = all[..count].iter().copied().filter(|node| *node != leader).collect();
+        self.rng.shuffle(&mut voters);
+        let others = [&voters[..count / 2 - 1], &all[count..]].concat();
+        self.nemesis.isolate(&[&others[..], &[leader]].concat())?;
+        // It returns with writes that no quorum has, to a leader that does not know that yet.
+        if self.nemesis.can(Processes) && self.rng.bool() {
+            self.wait(500).await?;
+            self.nemesis.kill(&others[..1])?;
+            self.nemesis.start(&others[..1])?;
+        }
+        if let Some(client) = W::dropped_by_isolated(leader).filter(|_| self.nemesis.can(Links)) {
+            self.require_dropped(leader, client).await?;
+        }
+        let (workload, is_cut) = (self.workload, self.nemesis.can(Links));
+        let has_resigned = async || match is_cut && workload.is_still_controller(leader).await {
+            true => Err("it still describes the quorum as its leader".to_owned()),
+            false => Ok(()),
+        };
+        self.nemesis.require(RESIGNS, &format!("n{leader} to resign in a minority"), has_resigned).await?;
+        self.await_failover(if count % 2 == 1 { role } else { "" }, leader).await?;
+        self.wait(1000).await
+    }
+
+    async fn require_dropped(&mut self, node: Node, client: String) -> Result<(), Stop> {
         let statuses = self.statuses;
         let is_dropped = async || match statuses.is_failing(&client) {
             true => Ok(()),
@@ -263,11 +310,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     /// Replaces the rules for messages.
     fn set_rule(&mut self, rule: &str, leader: Node, follower: Node) -> Result<(), Stop> {
         self.nemesis.release();
-        self.nemesis.add_rule(
-            &rule
-                .replace("LEADER_NODE", &format!("n{leader}"))
-                .replace("FOLLOWER_NODE", &format!("n{follower}")),
-        )
+        self.nemesis.add_rule(&rule_for(rule, leader, follower))
     }
 
     /// Brings a node back, which then serves and may be elected with the log that it had. Returns whether the proxies could stall it.
@@ -466,6 +509,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.await_failover(&role, leader).await?;
                 }
             }
+            Sequence::Minority => self.isolate_minority(&role, leader).await?,
             // A clean shutdown waits for the quorum.
             Sequence::CleanRestart => {
                 self.await_health().await?;

@@ -22,6 +22,7 @@ struct Shared {
     /// The clients that have ever succeeded, also those that have ended.
     served: BTreeSet<String>,
     notes: BTreeSet<String>,
+    lacks: BTreeSet<String>,
     warnings: Vec<Anomaly>,
     violated: Vec<(Requirement, String)>,
     panic: Option<String>,
@@ -83,6 +84,15 @@ impl Statuses {
     /// Notes something that the workload does without, such as `groups: the broker has no JoinGroup`.
     pub(super) fn leave_out(&self, what: String) {
         self.note(format!("left out: {what}"));
+    }
+
+    /// Like [`Self::leave_out`], unless another cluster of the run has it.
+    pub(super) fn lack(&self, what: String) {
+        lock(&self.0).lacks.insert(format!("left out: {what}"));
+    }
+
+    pub(super) fn lacks(&self) -> BTreeSet<String> {
+        lock(&self.0).lacks.clone()
     }
 
     /// Adds a line to the report.

@@ -157,6 +157,8 @@ pub(super) struct Client {
     pub(super) rng: Rng,
     /// Whether it must see only what transactions have committed. Other clients draw an isolation level for each fetch.
     pub(super) reads_committed: bool,
+    /// A node that it asks only when told to.
+    pub(super) avoided: Option<Node>,
     connections: BTreeMap<Node, Connection>,
     /// How many values it has made.
     values: u64,
@@ -169,6 +171,7 @@ impl Client {
             shared: Arc::clone(shared),
             rng,
             connections: BTreeMap::new(),
+            avoided: None,
             values: 0,
             reads_committed: false,
         }
@@ -186,8 +189,13 @@ impl Client {
         !self.shared.is_ending() && self.rng.u8(..one_in) == 0
     }
 
+    /// All but the avoided one.
+    pub(super) fn nodes(&self) -> Vec<Node> {
+        self.shared.context.nodes().into_iter().filter(|node| Some(*node) != self.avoided).collect()
+    }
+
     pub(super) fn any_node(&mut self) -> Node {
-        self.rng.choice(self.shared.context.nodes()).unwrap_or_default()
+        self.rng.choice(self.nodes()).unwrap_or_default()
     }
 
     /// The node with this id in Kafka's protocol.

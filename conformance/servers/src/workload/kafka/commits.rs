@@ -34,7 +34,7 @@ const FETCH_ALL_TOPICS: i16 = 2;
 const FETCH_GROUPS_BY_NAME: i16 = 9;
 
 /// The types of key in FindCoordinator.
-const GROUP_KEY: i8 = 0;
+pub(super) const GROUP_KEY: i8 = 0;
 pub(super) const TRANSACTION_KEY: i8 = 1;
 
 /// Longer than Kafka's `offsets.commit.timeout.ms`.
@@ -59,7 +59,7 @@ pub(super) async fn coordinator(client: &mut Client, group: &str) -> Result<Node
 
 /// Asks a random node that responds.
 pub(super) async fn find_coordinator(client: &mut Client, key: &str, key_type: i8) -> Result<Node, Failure> {
-    let mut nodes = client.shared.context.nodes();
+    let mut nodes = client.nodes();
     nodes.retain(|node| !lock(&client.shared.view).is_silent(*node));
     let node = client.rng.choice(nodes).unwrap_or_else(|| client.any_node());
     let result = client

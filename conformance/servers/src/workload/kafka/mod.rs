@@ -71,6 +71,7 @@ const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
 const GROUP_SIZE: &str = "group.consumer.max.size";
+const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
 const AUTO_CREATION: &str = "auto.create.topics.enable";
 const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
 
@@ -287,7 +288,9 @@ impl Workload for Kafka {
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
     const UNHEARD_FOLLOWER: &str = "hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata";
 
-    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
+    fn settings(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)> {
+        // With frequent snapshots a node that returns seldom truncates or replays its metadata log, so each run has both kinds.
+        let snapshot_bytes = [4096, 1024, 20 << 20][(seed % 3) as usize];
         let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
         vec![
             ("offsets.topic.num.partitions", "3".to_owned()),
@@ -315,7 +318,7 @@ impl Workload for Kafka {
             ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
             ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
             ("replica.fetch.max.bytes", one_of(&[768, 4096, 1 << 20])),
-            ("metadata.log.max.record.bytes.between.snapshots", one_of(&[1024, 1024, 4096])),
+            ("metadata.log.max.record.bytes.between.snapshots", snapshot_bytes.to_string()),
             ("metadata.log.segment.ms", "5000".to_owned()),
             ("metadata.max.retention.ms", "5000".to_owned()),
             ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),
@@ -323,6 +326,9 @@ impl Workload for Kafka {
             ("group.consumer.max.session.timeout.ms", "1800000".to_owned()),
             ("group.initial.rebalance.delay.ms", one_of(&[0, 100])),
             ("replica.fetch.response.max.bytes", one_of(&[8192, 10 << 20, 10 << 20])),
+            (UNCLEAN_INTERVAL, "500".to_owned()),
+            // Until then, a request to a controller that is cut off holds up all changes of ISRs.
+            ("controller.socket.timeout.ms", "3000".to_owned()),
             (AUTO_CREATION, "true".to_owned()),
             (GROUP_SIZE, MEMBERS_MAX.to_string()),
         ]
@@ -386,6 +392,11 @@ impl Workload for Kafka {
         let can_commit = has_coordinators && !self.shared.has_strict_offsets.load(Relaxed);
         let committers = (1..=STANDALONE_GROUPS).filter(|_| can_commit).map(commits::committer);
         producers.map(|(name, _)| name).chain(committers).collect()
+    }
+
+    /// Only an unrelated feature tells of a release with Check Quorum.
+    async fn is_still_controller(&self, node: Node) -> bool {
+        self.shared.support().version_2 && view::names_itself(&mut self.client("quorum"), node).await
     }
 
     fn begin_faults(&self) {

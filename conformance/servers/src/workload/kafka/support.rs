@@ -31,6 +31,8 @@ pub(super) struct Support {
     pub(super) version_2: bool,
     pub(super) transactional_offsets: bool,
     pub(super) consumer_protocol: bool,
+    /// Whether KIP-966 is switched on.
+    pub(super) eligible_leaders: bool,
 }
 
 /// Notes what the workload must leave out.
@@ -75,14 +77,15 @@ async fn advertised(client: &mut Client) -> Result<Support, Failure> {
     if !has(client.version::<EndTxnRequest>(node, i16::MAX).await, 0)? {
         return Ok(Support::default());
     }
-    let version_2 = Features::of(&client.connect(node).await?).await?.transaction_version >= Some(2);
+    let features = Features::of(&client.connect(node).await?).await?;
     Ok(Support {
         transactions: true,
         verification: has(
             client.version::<AddPartitionsToTxnRequest>(node, i16::MAX).await,
             WITH_VERIFICATION,
         )?,
-        version_2,
+        version_2: features.transaction_version >= Some(2),
+        eligible_leaders: features.eligible_leaders == Some(true),
         transactional_offsets: has(
             client.version::<TxnOffsetCommitRequest>(node, i16::MAX).await,
             WITH_MEMBERS,

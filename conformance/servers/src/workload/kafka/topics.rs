@@ -37,6 +37,7 @@ pub(super) const MIN_ISR_1: &str = "min-isr-1";
 pub(super) const MIN_ISR_ALL: &str = "min-isr-all";
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// Settings under which a leader changes the batches that it appends.
 const REWRITING: [(&str, &str); 4] = [
@@ -289,7 +290,7 @@ pub(super) async fn create(
     ];
     if size > 1 {
         wanted.push((MIN_ISR_1, 2, most, 1, Policy::Nothing, None));
-        wanted.push(("unclean", 2, 2, 1, Policy::Unclean, Some(("unclean.leader.election.enable", "true"))));
+        wanted.push(("unclean", 2, 2, 1, Policy::Unclean, Some((UNCLEAN_ELECTION, "true"))));
     }
     // One lost node takes this one below its minimum, and leaves a controller to shrink its ISR.
     if size > 2 {

@@ -298,6 +298,13 @@ pub(super) async fn poll_controller(mut client: Client) {
     }
 }
 
+/// Whether a node says that it leads the quorum.
+pub(super) async fn names_itself(client: &mut Client, node: Node) -> bool {
+    let response = client.ask(node, describe_quorum(), i16::MAX, 5 * POLL).await;
+    let mut all = response.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
+    all.any(|it| it.error_code == 0 && client.node_of(it.leader_id) == Some(node))
+}
+
 /// Records what a node says about a partition now.
 pub(super) async fn record_partition(
     client: &mut Client,

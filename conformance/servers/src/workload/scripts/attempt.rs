@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
+use highwater_proxy::{Messages, RuleId};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::workload::recorder::lock;
+use crate::workload::schedule::MATCH;
 
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -17,6 +19,12 @@ const RETRY: Duration = Duration::from_millis(100);
 pub(in crate::workload) enum Stage {
     #[default]
     Healthy,
+    /// [`Roles::lagging`] runs, but its leaders do not hear it.
+    Lagging,
+    /// That node is heard again, and [`Roles::isolated`] has just been cut off from the others. Clients still reach it.
+    Isolated,
+    /// That node is in sync again, in some clusters after a crash. It leads what it is preferred for.
+    Rejoined,
     /// One of three or more nodes is down.
     NodeLost,
     /// All nodes have restarted, and are in sync.
@@ -27,9 +35,37 @@ impl Stage {
     pub(super) fn words(self) -> &'static str {
         match self {
             Self::Healthy => "",
+            Self::Lagging => ", while a follower lags",
+            Self::Isolated => ", while a node is cut off",
+            Self::Rejoined => ", after a node was cut off",
             Self::NodeLost => ", after the loss of a node",
             Self::Restarted => ", after the restart",
         }
+    }
+}
+
+/// Three nodes, by what happens to them up to [`Stage::Rejoined`].
+#[derive(Debug, Clone, Copy)]
+pub(in crate::workload) struct Roles {
+    /// At first it is the controller, or the ensemble's leader.
+    pub(in crate::workload) isolated: Node,
+    pub(in crate::workload) lagging: Node,
+    pub(in crate::workload) spare: Node,
+}
+
+/// A script's own rule for messages. Dropping it delivers what it has held.
+pub(in crate::workload) struct OwnRule(Messages, RuleId);
+
+impl OwnRule {
+    /// Waits until it has matched. Returns `false` if no such message passes the proxies in time.
+    pub(in crate::workload) async fn matches(&self) -> bool {
+        matches!(timeout(MATCH, self.0.until_matched(self.1)).await, Ok(Some(_)))
+    }
+}
+
+impl Drop for OwnRule {
+    fn drop(&mut self) {
+        self.0.remove(self.1);
     }
 }
 
@@ -43,6 +79,8 @@ pub(in crate::workload) enum End {
     Stalled,
     /// The servers or their launch file lack something.
     Unsupported(String),
+    /// This cluster lacks something that another seed may draw.
+    NotDrawn(&'static str),
 }
 
 pub(in crate::workload) type Step<T = ()> = Result<T, End>;
@@ -55,7 +93,24 @@ pub(super) struct Progress {
     /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
     pub(super) is_disturbed: bool,
     pub(super) end: Option<Step>,
+    /// Whether it relies on which node leads.
+    pub(super) has_roles: bool,
     deadline: Option<Instant>,
+}
+
+impl Progress {
+    /// Whether the script is in this stage or an earlier one, or waits for it.
+    pub(super) fn is_within(&self, stage: Stage) -> bool {
+        self.end.is_none() && self.stage <= stage
+    }
+
+    pub(super) fn note_election(&mut self) {
+        self.is_disturbed |= self.has_roles;
+    }
+
+    pub(super) fn given_up(&self) -> End {
+        End::Wrong { step: "an unplanned election ended a wait".to_owned(), found: self.waits_for.clone() }
+    }
 }
 
 /// Clones share it.
@@ -64,6 +119,8 @@ pub(in crate::workload) struct Attempt {
     pub(super) progress: Arc<Mutex<Progress>>,
     pub(super) stage: watch::Receiver<Stage>,
     pub(super) lost: Arc<OnceLock<Node>>,
+    pub(super) roles: Option<Roles>,
+    pub(super) messages: Option<Messages>,
     pub(super) slowdown: u32,
 }
 
@@ -75,12 +132,31 @@ impl Attempt {
 
     pub(in crate::workload) async fn await_stage(&mut self, stage: Stage) -> Step {
         lock(&self.progress).stage = stage;
-        self.stage.wait_for(|current| *current >= stage).await.map(drop).map_err(|_| End::Stalled)
+        self.stage.wait_for(|current| *current >= stage).await.map(drop).map_err(|_| End::Stalled)?;
+        self.note_wait("the next step".to_owned())
     }
 
     /// The node that is down in [`Stage::NodeLost`], once that has begun.
-    pub(in crate::workload) fn lost(&self) -> Option<Node> {
-        self.lost.get().copied()
+    pub(in crate::workload) fn lost(&self) -> Step<Node> {
+        self.lost.get().copied().ok_or(End::NotDrawn("three voters that can be killed"))
+    }
+
+    pub(in crate::workload) fn roles(&self) -> Step<Roles> {
+        lock(&self.progress).has_roles = true;
+        self.roles.ok_or(End::NotDrawn("three voters"))
+    }
+
+    /// The node that is cut off now.
+    pub(in crate::workload) fn isolated(&self) -> Option<Node> {
+        self.roles.filter(|_| *self.stage.borrow() == Stage::Isolated).map(|roles| roles.isolated)
+    }
+
+    /// Sets a rule until the end of the stage at most. A message that it holds also delays those of other scripts.
+    pub(in crate::workload) fn add_rule(&self, text: &str) -> Step<OwnRule> {
+        let messages = self.messages.clone();
+        let messages = messages.ok_or_else(|| End::Unsupported("the nodes have no proxies".to_owned()))?;
+        let id = messages.add(text.parse().expect("a script's rule is valid"));
+        Ok(OwnRule(messages, id))
     }
 
     /// A wrong response no longer counts.

@@ -7,18 +7,15 @@
 //! failure that repeats is a violation.
 
 mod attempt;
+mod stages;
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock};
-
-use highwater_conformance_suite::targets::Capability;
-use tokio::sync::watch;
+use std::sync::{Arc, Mutex};
 
 use super::recorder::lock;
-use super::schedule::MAIN_ROLE;
-use super::{Context, Nemesis, RECOVERS, Requirement, Stop, Workload};
+use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
-pub(super) use attempt::{Attempt, End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
+pub(super) use attempt::{Attempt, End, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
 /// A violation takes the same wrong response this often, or this many waits in vain.
 const WRONG_RESPONSES: usize = 3;
@@ -66,12 +63,7 @@ struct Pending<S> {
     last: Option<String>,
 }
 
-/// With `is_clean`, the nodes of a small cluster restart in turn. Otherwise all are killed at once.
-pub(super) async fn run<W: Scripted>(
-    workload: &W,
-    nemesis: &mut Nemesis<'_, W::Op>,
-    is_clean: bool,
-) -> Result<(), Stop> {
+pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
     let new = |&(name, requirement, body): &(&str, Requirement, Body<W::Script>)| Pending {
         name: name.replace('_', "-"),
         requirement,
@@ -84,7 +76,7 @@ pub(super) async fn run<W: Scripted>(
     let (mut all, statuses): (Vec<_>, _) =
         (W::SCRIPTS.iter().map(new).collect(), &workload.context().statuses);
     for attempt in 1..=ATTEMPTS_MAX {
-        play(workload, nemesis, &mut all, attempt, is_clean).await?;
+        stages::play(workload, nemesis, &mut all, attempt).await?;
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
             let found = match progress.end {
@@ -94,6 +86,10 @@ pub(super) async fn run<W: Scripted>(
                 }
                 Some(Err(End::Unsupported(why))) => {
                     statuses.leave_out(format!("some scripts ({why})"));
+                    continue;
+                }
+                Some(Err(End::NotDrawn(what))) => {
+                    statuses.lack(format!("some scripts (no cluster had {what})"));
                     continue;
                 }
                 Some(Err(End::Wrong { step, found })) => {
@@ -126,76 +122,4 @@ pub(super) async fn run<W: Scripted>(
     }
     let last = all.pop().and_then(|script| script.last).unwrap_or_default();
     Err(Stop::Inconclusive(format!("a script never ran undisturbed: {last}")))
-}
-
-/// Runs each script once. Injects a fault whenever all of them wait for one.
-async fn play<W: Scripted>(
-    workload: &W,
-    nemesis: &mut Nemesis<'_, W::Op>,
-    all: &mut [Pending<W::Script>],
-    number: usize,
-    is_clean: bool,
-) -> Result<(), Stop> {
-    workload.await_health(nemesis).await?;
-    let (stage, context) = (watch::Sender::new(Stage::Healthy), workload.context());
-    let (mut tasks, lost) = (Vec::new(), Arc::new(OnceLock::new()));
-    for one in &mut *all {
-        one.progress = Arc::default();
-        let name = format!("{}script-{}-{number}", context.prefix, one.name);
-        let attempt = Attempt {
-            progress: Arc::clone(&one.progress),
-            stage: stage.subscribe(),
-            lost: Arc::clone(&lost),
-            slowdown: context.slowdown,
-        };
-        let (mut script, body) = (workload.script(&name, attempt.clone()), one.body);
-        tasks.push(context.statuses.spawn(&name, async move { attempt.finish(body(&mut script).await) }));
-    }
-    let (nodes, can_kill) = (nemesis.all(), nemesis.can(Capability::Processes));
-    if await_scripts::<W>(nemesis, all, Stage::Healthy).await? && can_kill && context.voters >= 3 {
-        workload.await_health(nemesis).await?;
-        let leaders = workload.leaders();
-        let spared = leaders.get(MAIN_ROLE).or(leaders.values().next());
-        let node = *lost.get_or_init(|| nemesis.others(spared.copied().unwrap_or_default())[0]);
-        nemesis.kill(&[node])?;
-    }
-    stage.send_replace(Stage::NodeLost);
-    if await_scripts::<W>(nemesis, all, Stage::NodeLost).await? && can_kill {
-        if is_clean && nodes.len() <= 3 {
-            for node in nodes {
-                nemesis.repair()?;
-                workload.await_health(nemesis).await?;
-                nemesis.stop(node).await?;
-            }
-        } else {
-            nemesis.kill(&nodes)?;
-        }
-    }
-    nemesis.repair()?;
-    workload.await_health(nemesis).await?;
-    stage.send_replace(Stage::Restarted);
-    await_scripts::<W>(nemesis, all, Stage::Restarted).await?;
-    tasks.iter().for_each(tokio::task::AbortHandle::abort);
-    Ok(())
-}
-
-/// Waits until no script has more to do in this stage. Returns whether any waits for a later one.
-async fn await_scripts<W: Scripted>(
-    nemesis: &mut Nemesis<'_, W::Op>,
-    all: &[Pending<W::Script>],
-    stage: Stage,
-) -> Result<bool, Stop> {
-    let is_busy = |one: &&Pending<W::Script>| {
-        let progress = lock(&one.progress);
-        progress.end.is_none() && progress.stage <= stage
-    };
-    let cause = |one: &Pending<W::Script>| Err(format!("{}: {}", one.name, lock(&one.progress).waits_for));
-    let are_done = async || all.iter().find(is_busy).map_or(Ok(()), cause);
-    match nemesis.require_within(W::PATIENCE, RECOVERS, "the scripts", are_done).await {
-        Err(Stop::Violated(RECOVERS, _)) => {
-            all.iter().filter(is_busy).for_each(|one| lock(&one.progress).end = Some(Err(End::Stalled)));
-        }
-        result => result?,
-    }
-    Ok(all.iter().any(|one| lock(&one.progress).end.is_none()))
 }

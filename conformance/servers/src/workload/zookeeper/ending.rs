@@ -30,10 +30,15 @@ fn owner(reply: &Reply) -> Option<i64> {
 }
 
 impl ZooKeeper {
-    /// Reads all znodes from one server. Returns them, parents first.
+    /// Like [`Self::read_znodes`], with all writes so far.
     async fn read_tree(&mut self, node: Node) -> Result<Vec<Znode>, String> {
         // A write is a barrier even on the leader, where a sync is not.
         self.session.call_on(node, vec![self.requests.blind_write(), sync()]).await?;
+        self.read_znodes(node).await
+    }
+
+    /// Reads all znodes from one server. Returns them, parents first.
+    pub(super) async fn read_znodes(&mut self, node: Node) -> Result<Vec<Znode>, String> {
         let root = self.requests.layout.root.clone();
         let (mut open, mut found) = (vec![format!("{root}-top"), root], Vec::new());
         while !open.is_empty() {
@@ -154,6 +159,8 @@ impl ZooKeeper {
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.
         let create = async || self.session.call_on(all[0], vec![self.requests.member()]).await;
         nemesis.until("an ephemeral znode", create).await?;
+        self.change_quorums(nemesis).await?;
+        nemesis.recovered();
         if nemesis.can(Capability::Processes) {
             let first = self.leaders().into_values().next().unwrap_or(all[0]);
             for node in self.other_voters(first) {

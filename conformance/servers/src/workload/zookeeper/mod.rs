@@ -8,6 +8,7 @@ mod clients;
 mod codec;
 mod connection;
 mod ending;
+mod quorums;
 mod requests;
 mod scripts;
 mod session;
@@ -100,6 +101,7 @@ impl Workload for ZooKeeper {
         ("hold all COMMIT from LEADER_NODE", Cause::Always),
         ("hold all ACK to LEADER_NODE", Cause::Always),
         ("hold REQUEST from FOLLOWER_NODE", Cause::Always),
+        ("delay 300ms all REVALIDATE", Cause::Always),
         ("drop PROPOSAL to FOLLOWER_NODE", Cause::Always),
         // A server fails in each phase of synchronisation.
         ("hold ACKEPOCH", Cause::Failover),
@@ -116,8 +118,8 @@ impl Workload for ZooKeeper {
     const STALLED_FOLLOWER: &str = "hold all PROPOSAL,INFORM to FOLLOWER_NODE";
     const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
 
-    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
-        let choices: [(&str, &[&str]); 9] = [
+    fn settings(rng: &mut Rng, nodes: usize, _: u64) -> Vec<(&'static str, String)> {
+        let choices: [(&str, &[&str]); 10] = [
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
             ("snapCount", &["150", "150", "400", "1500", "100000"]),
             ("commitLogCount", &["5", "60", "500", "5000"]),
@@ -129,6 +131,8 @@ impl Workload for ZooKeeper {
             ("extendedTypesEnabled", &["", "true", "true"]),
             (SUPER_DIGEST, &[SUPER_USER]),
             ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
+            // Far more than are open at once, and far fewer than are opened.
+            ("maxClientCnxns", &["300"]),
         ];
         let drawn = choices.map(|(key, values)| (key, values[rng.usize(..values.len())].to_owned()));
         drawn.into_iter().filter(|(_, value)| !value.is_empty()).collect()
@@ -163,12 +167,15 @@ impl Workload for ZooKeeper {
             release,
             has_ttl: release >= (3, 6) && context.settings.contains_key("extendedTypesEnabled"),
             owns_top: !context.is_shared,
-            ballast: if context.is_shared { 2 } else { rng.choice([1, 8, 16]).unwrap_or(1) },
+            ballast: if context.is_shared { 2 } else { rng.choice([1, 8, 16, 32]).unwrap_or(1) },
         };
 
         let mut requests = Requests::new(&layout, "main", rng.fork());
         let create = async || {
-            let replies = session.call_on(nodes[0], requests.setup()).await?;
+            let mut replies = Vec::new();
+            for batch in requests.setup().chunks(16) {
+                replies.extend(session.call_on(nodes[0], batch.to_vec()).await?);
+            }
             let error =
                 replies.into_iter().filter_map(|reply| reply.error).find(|error| error != "NodeExists");
             error.map_or(Ok(()), |error| Err(format!("create: {error}")))
@@ -248,7 +255,6 @@ impl Workload for ZooKeeper {
             nemesis.sleep(POLL).await?;
         }
         self.clients.iter().for_each(AbortHandle::abort);
-        nemesis.recovered();
         self.end(nemesis).await?;
         scripts::run(&mut self, nemesis).await
     }

@@ -102,7 +102,7 @@ impl Requests {
         self.rng.u32(..count) == 0
     }
 
-    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.rng.usize(..all.len())]
     }
 
@@ -124,8 +124,10 @@ impl Requests {
 
     /// The creates that the workload begins with, parents first.
     pub(super) fn setup(&mut self) -> Vec<Op> {
-        let tops =
-            ["hot", "cold", "churn", "queue", "members", "election", "leader", "guarded", "acls", "boxes"];
+        let tops = [
+            "hot", "cold", "churn", "queue", "members", "election", "leader", "guarded", "acls", "boxes",
+            "markers",
+        ];
         let mut names: Vec<String> = tops.map(str::to_owned).into();
         self.rng.shuffle(&mut names);
         names.extend((0..HOT).map(|number| format!("hot/{number}")));
@@ -213,6 +215,16 @@ impl Requests {
     pub(super) fn blind_write(&mut self) -> Op {
         let path = self.hot();
         Op::SetData(self.write(path))
+    }
+
+    /// A write that no later one hides, whether a server loses it or wrongly keeps it.
+    pub(super) fn marker(&mut self) -> Op {
+        let call = self.creation(self.path(&format!("markers/{}", self.written)));
+        Op::Create(Call { size: self.one_in(10).then_some(BALLAST_BYTES), ..call })
+    }
+
+    pub(super) fn markers(&self) -> Op {
+        Op::GetChildren(with_stat(on(self.path("markers"))))
     }
 
     /// An ephemeral znode that no other session has.

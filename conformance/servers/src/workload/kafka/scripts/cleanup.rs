@@ -1,8 +1,10 @@
 //! Scripts about retention, compaction and the expiry of producers. Old timestamps take the place of long waits.
 
 use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
+use highwater_conformance_history::operation::Node;
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
+use highwater_wire::messages::ProduceRequest;
 
 use super::records::{FILLER, batch_from, batch_of};
 use super::script::{HOUR_MS, Script, needs};
@@ -13,17 +15,31 @@ use crate::workload::kafka::RETENTION_INTERVAL;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 /// Each segment takes two batches.
-const SEGMENTS: (&str, &str) = ("internal.segment.bytes", "1024");
-const COMPACT: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
-const HOUR: &str = "3600000";
+pub(super) const SEGMENTS: (&str, &str) = ("internal.segment.bytes", "1024");
+pub(super) const COMPACT: [(&str, &str); 2] =
+    [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
+pub(super) const HOUR: &str = "3600000";
 
 /// Longer than the intervals of retention and of the cleaner.
-const INTERVAL_MS: u64 = 600;
+pub(super) const INTERVAL_MS: u64 = 600;
 
 impl Script {
     pub(super) async fn create_segmented(&mut self, config: &[(&str, &str)]) -> Step {
+        self.create_segmented_on(None, config).await
+    }
+
+    pub(super) async fn create_segmented_on(
+        &mut self,
+        nodes: Option<&[Node]>,
+        config: &[(&str, &str)],
+    ) -> Step {
         self.needs_setting(RETENTION_INTERVAL)?;
-        match self.create(&[config, &[SEGMENTS]].concat()).await {
+        let config = [config, &[SEGMENTS]].concat();
+        let created = match nodes {
+            Some(nodes) => self.create_replicas(nodes, &config).await,
+            None => self.create(&config).await,
+        };
+        match created {
             Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG") => {
                 needs(false, "small segments")
             }
@@ -32,7 +48,7 @@ impl Script {
     }
 
     /// Closes the active segment.
-    async fn roll(&mut self) -> Step {
+    pub(super) async fn roll(&mut self) -> Step {
         for _ in 0..2 {
             self.ok("a filler", self.produce(batch_of(FILLER, &[now(); 2]))).await?;
         }
@@ -210,4 +226,50 @@ pub(super) async fn compaction_deadline(s: &mut Script) -> Step {
         same("an offset in a compacted log", s.offset(time).await?, offset)?;
     }
     same("the keys from a removed offset", s.keys_from(2, 1, false).await?.as_str(), "a c d")
+}
+
+/// Retention leaves what a leader knows of a producer. Records without timestamps are as old as their segment's file.
+pub(super) async fn retained_producer(s: &mut Script) -> Step {
+    s.create_segmented(&[("retention.ms", "-1")]).await?;
+    let (id, time) = (s.producer_id().await?, now() - 2 * HOUR_MS);
+    let from =
+        |epoch, sequence| batch_from(BatchBuilder::default().producer(id, epoch, sequence), "k", &[time; 2]);
+    s.append(s.produce(from(1, 0)), 0).await?;
+    s.append(s.produce(batch_of("k", &[-1; 2])), 2).await?;
+    s.roll().await?;
+    s.ok("retention.ms", s.alter(SET, "retention.ms", HOUR)).await?;
+    s.await_start("the log start at a segment without timestamps", 2).await?;
+    s.append(s.produce(from(1, 0)), 0).await?;
+    s.gets("a gap", s.produce(from(1, 3)), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER).await?;
+    s.gets("an older epoch", s.produce(from(0, 2)), ErrorCode::INVALID_PRODUCER_EPOCH).await.map(drop)
+}
+
+/// A leader that is cut off takes records that it will truncate. They must not supersede or push out a committed one.
+pub(super) async fn uncommitted_cleanup(s: &mut Script) -> Step {
+    let (roles, mut sized) = (s.attempt.roles()?, s.other("bytes"));
+    let nodes = [roles.isolated, roles.spare];
+    s.create_segmented_on(Some(&nodes), &COMPACT).await?;
+    sized.create_segmented_on(Some(&nodes), &[("retention.bytes", "1000")]).await?;
+    for s in [&mut *s, &mut sized] {
+        s.append(s.produce_one("a"), 0).await?;
+    }
+    s.await_stage(Stage::Isolated).await?;
+    for s in [&mut *s, &mut sized] {
+        for _ in 0..5 {
+            s.once(roles.isolated, ProduceRequest { acks: 1, ..s.produce_one("a") }, 300).await?;
+        }
+    }
+    tokio::join!(sleep_ms(2 * INTERVAL_MS), s.await_takeover()).1?;
+    if let Some((ErrorCode::NONE, start)) =
+        sized.once(roles.isolated, sized.look_up(EARLIEST, -1), 300).await?
+    {
+        same("the start of a log whose first segment is not committed", start.offset, 0)?;
+    }
+    tokio::try_join!(s.await_stage(Stage::Rejoined), sized.await_stage(Stage::Rejoined))?;
+    for s in [&mut *s, &mut sized] {
+        s.append(s.produce_one("b"), 1).await?;
+        same("the keys after the truncation", s.keys(false).await?.as_str(), "a b")?;
+    }
+    s.append(s.produce_one("b"), 2).await?;
+    s.await_compaction("a b", "a b").await
 }

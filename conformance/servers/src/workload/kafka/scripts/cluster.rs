@@ -1,5 +1,6 @@
 //! Scripts that describe the cluster, and change a default of all its brokers.
 
+use highwater_conformance_history::operation::Node;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
 use highwater_wire::messages::describe_topic_partitions::request::{Cursor, TopicRequest};
@@ -10,7 +11,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Str};
 
 use super::records::batch_of;
-use super::script::Script;
+use super::script::{HOUR_MS, Script};
 use super::topics::{DELETE, SET};
 use crate::client::now;
 use crate::workload::kafka::admin::TOPIC;
@@ -159,4 +160,54 @@ pub(super) async fn cluster_default(s: &mut Script) -> Step {
         s.attempt.retry(end).await?;
     }
     Ok(())
+}
+
+impl Script {
+    /// Sets or deletes a setting of one broker, or the default of all.
+    pub(super) async fn set_on_brokers(
+        &mut self,
+        node: Option<Node>,
+        key: &str,
+        value: Option<&str>,
+    ) -> Step {
+        let mut request =
+            self.alter(if value.is_some() { SET } else { DELETE }, key, value.unwrap_or_default());
+        let name = node.map(|node| self.id_of(node).to_string()).unwrap_or_default();
+        (request.resources[0].resource_type, request.resources[0].resource_name) = (BROKER, name.into());
+        self.node = node;
+        self.ok("a broker's setting", request).await
+    }
+
+    /// Waits until the leader takes timestamps up to this many hours ahead, and no later ones.
+    async fn await_timestamp_limit(&mut self, hours: i64) -> Step {
+        for (hours, code) in [(hours - 1, ErrorCode::NONE), (hours + 1, ErrorCode::INVALID_TIMESTAMP)] {
+            let request = self.produce(batch_of("k", &[now() + hours * HOUR_MS]));
+            while let Err(end) = self.gets("a timestamp near the limit", request.clone(), code).await {
+                self.attempt.retry(end).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A topic's setting overrides its broker's, and that overrides the cluster's.
+pub(super) async fn overridden_limits(s: &mut Script) -> Step {
+    const KEY: &str = "log.message.timestamp.after.max.ms";
+    let (nodes, hours) = (s.client.shared.context.nodes(), |count: i64| (count * HOUR_MS).to_string());
+    let of_topic = KEY.trim_start_matches("log.");
+    s.create_replicas(&nodes[..1], &[("message.timestamp.before.max.ms", &hours(1))]).await?;
+    s.ok("no timestamp", s.produce(batch_of("k", &[-1]))).await?;
+    s.set_on_brokers(Some(nodes[0]), KEY, Some(&hours(20))).await?;
+    s.await_timestamp_limit(20).await?;
+    s.set_on_brokers(None, KEY, Some(&hours(10))).await?;
+    s.ok("a topic's limit", s.alter(SET, of_topic, &hours(30))).await?;
+    s.await_timestamp_limit(30).await?;
+    s.ok("a topic's limit", s.alter(DELETE, of_topic, "")).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.await_timestamp_limit(20).await?;
+    }
+    s.set_on_brokers(Some(nodes[0]), KEY, None).await?;
+    s.await_timestamp_limit(10).await?;
+    s.set_on_brokers(None, KEY, None).await
 }

@@ -19,31 +19,31 @@ use crate::workload::kafka::{GROUP_SIZE, MEMBERS_MAX};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// The type of a group in requests about settings.
-const GROUP: i8 = 32;
+pub(super) const GROUP: i8 = 32;
 
 /// Another interval than the brokers' own.
 const INTERVAL_MS: i32 = 345;
 
-type Partitions = BTreeSet<(Uuid, i32)>;
+pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
 
 #[derive(Clone)]
-struct Consumer {
+pub(super) struct Consumer {
     /// Its first heartbeat, with all fields.
-    join: Heartbeat,
-    epoch: i32,
-    owned: Partitions,
+    pub(super) join: Heartbeat,
+    pub(super) epoch: i32,
+    pub(super) owned: Partitions,
     /// The last assignment that it got.
-    assigned: Partitions,
+    pub(super) assigned: Partitions,
 }
 
 impl Consumer {
-    fn new(s: &Script, id: &str) -> Self {
+    pub(super) fn new(s: &Script, id: &str) -> Self {
         let join = Heartbeat {
             group_id: s.name.clone(),
             member_id: id.into(),
             rack_id: Some("rack".into()),
             rebalance_timeout_ms: LONG_MS,
-            subscribed_topic_names: Some(vec![s.name.clone()]),
+            subscribed_topic_names: Some(vec![s.partition.name.clone()]),
             topic_partitions: Some(Vec::new()),
             ..Default::default()
         };
@@ -51,12 +51,12 @@ impl Consumer {
     }
 
     /// A heartbeat that says nothing but who sends it.
-    fn bare(&self, member_epoch: i32) -> Heartbeat {
+    pub(super) fn bare(&self, member_epoch: i32) -> Heartbeat {
         let Heartbeat { group_id, member_id, instance_id, .. } = self.join.clone();
         Heartbeat { group_id, member_id, member_epoch, instance_id, ..Default::default() }
     }
 
-    fn full(&self) -> Heartbeat {
+    pub(super) fn full(&self) -> Heartbeat {
         let owned: Vec<_> = self.owned.iter().copied().collect();
         let topic = |all: &[(Uuid, i32)]| TopicPartitions {
             topic_id: all[0].0,
@@ -66,7 +66,7 @@ impl Consumer {
         Heartbeat { member_epoch: self.epoch, topic_partitions, ..self.join.clone() }
     }
 
-    async fn send(&mut self, s: &mut Script, request: Heartbeat) -> Step {
+    pub(super) async fn send(&mut self, s: &mut Script, request: Heartbeat) -> Step {
         let response = s.ok("a member", request).await?;
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
@@ -78,13 +78,13 @@ impl Consumer {
     }
 
     /// Joins, or says only what it owns. Returns the size of its assignment.
-    async fn beat(&mut self, s: &mut Script) -> Step<usize> {
+    pub(super) async fn beat(&mut self, s: &mut Script) -> Step<usize> {
         let rest = if self.epoch == 0 { self.full() } else { self.bare(self.epoch) };
         self.send(s, Heartbeat { topic_partitions: self.full().topic_partitions, ..rest }).await?;
         Ok(self.assigned.len())
     }
 
-    fn commit(&self, s: &Script, epoch: i32) -> OffsetCommitRequest {
+    pub(super) fn commit(&self, s: &Script, epoch: i32) -> OffsetCommitRequest {
         OffsetCommitRequest {
             member_id: self.join.member_id.clone(),
             generation_id_or_member_epoch: epoch,
@@ -94,10 +94,14 @@ impl Consumer {
 }
 
 impl Script {
-    /// Gives the group long sessions, and waits until its coordinator knows that.
-    async fn create_consumer_group(&mut self, partitions: usize) -> Step {
-        needs(self.client.shared.support().consumer_protocol, "KIP-848 groups")?;
+    pub(super) async fn create_consumer_group(&mut self, partitions: usize) -> Step {
         self.create_group(partitions).await?;
+        self.lengthen_sessions().await
+    }
+
+    /// Gives the group long sessions, and waits until its coordinator knows that.
+    pub(super) async fn lengthen_sessions(&mut self) -> Step {
+        needs(self.client.shared.support().consumer_protocol, "KIP-848 groups")?;
         for (key, value) in
             [("consumer.session.timeout.ms", LONG_MS), ("consumer.heartbeat.interval.ms", INTERVAL_MS)]
         {
@@ -120,7 +124,7 @@ impl Script {
     }
 
     /// The members follow their assignments until the group is stable, and they own these numbers of partitions.
-    async fn settle(&mut self, members: &mut [&mut Consumer], counts: &[usize]) -> Step {
+    pub(super) async fn settle(&mut self, members: &mut [&mut Consumer], counts: &[usize]) -> Step {
         eventually!(
             self,
             "the group's state, and how many partitions its members own",
@@ -150,16 +154,21 @@ impl Script {
         Ok(())
     }
 
+    /// How many partitions SyncGroup gives it.
+    pub(super) async fn classic_partitions(&mut self, classic: &Member) -> Step<Option<usize>> {
+        Ok(assigned(self.ok("a classic member", classic.sync(&[])).await?.assignment).map(|all| all.len()))
+    }
+
     /// The classic member joins until each owns one of two partitions.
-    async fn share_with(&mut self, classic: &mut Member, new: &mut Consumer) -> Step {
+    pub(super) async fn share_with(&mut self, classic: &mut Member, new: &mut Consumer) -> Step {
         eventually!(
             self,
             "how many partitions both members own",
             {
                 classic.join(self).await?;
-                let own = assigned(self.ok("a classic member", classic.sync(&[])).await?.assignment);
+                let own = self.classic_partitions(classic).await?;
                 new.owned.clone_from(&new.assigned);
-                (own.map(|all| all.len()), new.beat(self).await?)
+                (own, new.beat(self).await?)
             },
             (Some(1), 1)
         );
@@ -170,8 +179,14 @@ impl Script {
         Consumer::new(self, "first").full()
     }
 
+    /// Whether a member may commit what it has kept in an older epoch too (KIP-1251). Only an unrelated version tells of Kafka 4.3.
+    pub(super) async fn has_assignment_epochs(&mut self) -> bool {
+        let node = self.client.any_node();
+        matches!(self.client.version::<DescribeLogDirsRequest>(node, i16::MAX).await, Ok(5..))
+    }
+
     /// Its lists are sorted.
-    async fn describe_consumers(&mut self) -> Step<DescribedGroup> {
+    pub(super) async fn describe_consumers(&mut self) -> Step<DescribedGroup> {
         let request =
             ConsumerGroupDescribeRequest { group_ids: vec![self.name.clone()], ..Default::default() };
         let mut group = self.ok("a group", request).await?;
@@ -272,9 +287,7 @@ pub(super) async fn reconciliation(s: &mut Script) -> Step {
     }
     s.settle(&mut [&mut first, &mut second, &mut third], &[2, 2, 2]).await?;
     same("whether the uniform assignor is sticky", first.owned.is_subset(&before.owned), true)?;
-    // A member may commit what it has kept in an older epoch too (KIP-1251). Only an unrelated version tells of Kafka 4.3.
-    let node = s.client.any_node();
-    let is_current = matches!(s.client.version::<DescribeLogDirsRequest>(node, i16::MAX).await, Ok(5..));
+    let is_current = s.has_assignment_epochs().await;
     for partition in &before.owned {
         s.partition.index = partition.1;
         let code =
@@ -437,6 +450,51 @@ pub(super) async fn migration(s: &mut Script) -> Step {
     classic.join_alone(s).await?;
     eventually!(s, "whether the group is classic again", s.is_listed("classic", "Stable").await?, true);
     same("the group's offsets", s.offsets().await?, vec![1])
+}
+
+/// An upgrade releases a join that waits. A cooperative classic member keeps what its subscription says it owns.
+pub(super) async fn cooperative_upgrade(s: &mut Script) -> Step {
+    const REJOIN: ErrorCode = ErrorCode::REBALANCE_IN_PROGRESS;
+    s.create_consumer_group(2).await?;
+    let (mut classic, mut new) = (Member::new(s, None), Consumer::new(s, "new"));
+    let (waiting, mut fork) = (Member::new(s, Some("waiting")), s.fork());
+    classic.join_alone(s).await?;
+    tokio::try_join!(fork.gets("a join during an upgrade", waiting.join.clone(), REJOIN), async {
+        s.until("a rebalance", classic.heartbeat(), REJOIN).await?;
+        same("the partitions of a member that must wait", new.beat(s).await?, 0)
+    })?;
+    s.ok("an instance id alone", waiting.leave()).await?;
+    eventually!(
+        s,
+        "the partitions of a member that must wait, and the group's state",
+        (new.beat(s).await?, &*s.describe_consumers().await?.group_state),
+        (0, "Reconciling")
+    );
+    // Version 1 adds the owned partitions, in the form of an assignment without its version and user data.
+    let (metadata, owned) = (&mut classic.join.protocols[0].metadata, &classic.assignment);
+    *metadata = [&[0, 1], &metadata[2..], &owned[2..owned.len() - 4]].concat().into();
+    classic.join(s).await?;
+    same("the partitions that a classic member keeps", s.classic_partitions(&classic).await?, Some(1))?;
+    same("a partition that is not revoked yet", new.beat(s).await?, 0)?;
+    s.gets("a classic member that must revoke", classic.heartbeat(), REJOIN).await?;
+    classic = classic.with(&["range"]);
+    s.share_with(&mut classic, &mut new).await?;
+    s.ok("a classic member", classic.leave()).await?;
+    s.settle(&mut [&mut new], &[2]).await?;
+
+    classic = Member::new(s, None);
+    classic.join(s).await?;
+    eventually!(s, "the partitions that a member keeps", new.beat(s).await?, 1);
+    classic.join(s).await?;
+    same(
+        "the partitions of a classic member that must wait",
+        s.classic_partitions(&classic).await?,
+        Some(0),
+    )?;
+    s.ok("a classic member that must wait", classic.heartbeat()).await?;
+    new.owned.clone_from(&new.assigned);
+    new.beat(s).await?;
+    s.gets("a classic member whose partition is free", classic.heartbeat(), REJOIN).await.map(drop)
 }
 
 /// `range` gives a member the same partitions of each topic. `uniform` balances unequal subscriptions.

@@ -21,9 +21,10 @@ pub(super) const SHORT_MS: u16 = 1500;
 pub(super) struct Member {
     /// Has its ids, its timeouts and its protocols.
     pub(super) join: JoinGroupRequest,
-    generation: i32,
+    pub(super) generation: i32,
     /// What the group's leader gives it.
-    assignment: Bytes,
+    pub(super) assignment: Bytes,
+    topic: Str,
 }
 
 impl Member {
@@ -37,13 +38,14 @@ impl Member {
             protocol_type: PROTOCOL_TYPE,
             ..Default::default()
         };
-        Self { join, generation: -1, assignment: consumer_protocol(&[&s.name], Some(&[0, 1])) }
+        let topic = s.partition.name.clone();
+        Self { join, generation: -1, assignment: consumer_protocol(&[&topic], Some(&[0, 1])), topic }
             .with(&["range"])
     }
 
     /// One that gets no partition.
-    fn second(s: &Script) -> Self {
-        Self { assignment: consumer_protocol(&[&s.name], Some(&[])), ..Self::new(s, None) }
+    pub(super) fn second(s: &Script) -> Self {
+        Self { assignment: consumer_protocol(&[&s.partition.name], Some(&[])), ..Self::new(s, None) }
     }
 
     pub(super) fn with(mut self, protocols: &[&str]) -> Self {
@@ -55,7 +57,7 @@ impl Member {
 
     /// An absent topic tells the protocols apart.
     fn metadata(&self, protocol: &str) -> Bytes {
-        consumer_protocol(&[&self.join.group_id, protocol], None)
+        consumer_protocol(&[&self.topic, protocol], None)
     }
 
     fn id(&self) -> Str {
@@ -79,7 +81,7 @@ impl Member {
     }
 
     /// Another member joins, and this one rejoins after a delay. Returns their responses.
-    async fn join_with(
+    pub(super) async fn join_with(
         &mut self,
         s: &mut Script,
         other: &mut Self,
@@ -111,7 +113,7 @@ impl Member {
         }
     }
 
-    async fn take_assignment(&self, s: &mut Script, members: &[&Self]) -> Step {
+    pub(super) async fn take_assignment(&self, s: &mut Script, members: &[&Self]) -> Step {
         same("the assignment", &s.ok("a member", self.sync(members)).await?.assignment, &self.assignment)
     }
 
@@ -159,7 +161,7 @@ impl Script {
         Ok(self.ok("a type and a state", request).await?.groups.iter().any(|it| it.group_id == self.name))
     }
 
-    async fn await_group(&mut self, state: &'static str, members: usize) -> Step {
+    pub(super) async fn await_group(&mut self, state: &'static str, members: usize) -> Step {
         eventually!(
             self,
             "the group's state and size",
@@ -173,7 +175,7 @@ impl Script {
     }
 
     /// The group must be stable with these members.
-    async fn has_members(&mut self, members: &[&Member]) -> Step {
+    pub(super) async fn has_members(&mut self, members: &[&Member]) -> Step {
         for member in members {
             member.gets(self, "a member of a stable group", ErrorCode::NONE).await?;
             member.take_assignment(self, &[]).await?;
@@ -460,6 +462,48 @@ pub(super) async fn waiting_members(s: &mut Script) -> Step {
     )?;
     third.take_assignment(s, &[&third]).await?;
     s.has_members(&[&third]).await
+}
+
+/// What starts a rebalance does so before and after the leader has assigned.
+pub(super) async fn rebalance_causes(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let mut leader = Member::new(s, None);
+    leader.join_alone(s).await?;
+    for is_stable in [false, true] {
+        let mut follower = Member::second(s);
+        // The longest timeout counts.
+        follower.join.rebalance_timeout_ms = 50;
+        for topic in ["one", "another"] {
+            follower.join.protocols[0].metadata = consumer_protocol(&[topic], None);
+            let (joined, _) = leader.join_with(s, &mut follower, 150).await?;
+            let expected = sorted([&leader, &follower].map(|it| it.join.protocols[0].metadata.clone()));
+            for joined in [joined, leader.join(s).await?] {
+                same(
+                    "the subscriptions",
+                    &sorted(joined.members.into_iter().map(|it| it.metadata)),
+                    &expected,
+                )?;
+            }
+            if is_stable {
+                leader.take_assignment(s, &[&leader, &follower]).await?;
+            }
+        }
+        s.gets("a stranger", Member::new(s, Some("stranger")).leave(), ErrorCode::UNKNOWN_MEMBER_ID).await?;
+        s.ok("a group that nobody has left", leader.heartbeat()).await?;
+        s.ok("a follower", follower.leave()).await?;
+        s.gets("the remaining member", leader.heartbeat(), ErrorCode::REBALANCE_IN_PROGRESS).await?;
+        s.gets("a group in a rebalance", s.delete_group(), ErrorCode::NON_EMPTY_GROUP).await?;
+        s.gets("a group in a rebalance", s.delete_offset(), ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC).await?;
+        s.gets("an outsider in a rebalance", s.commit(1, ""), ErrorCode::UNKNOWN_MEMBER_ID).await?;
+        leader.join_alone(s).await?;
+    }
+    s.ok("the last member", leader.leave()).await?;
+    let mut old = Member::new(s, Some("instance")).with(&["range", "other"]);
+    old.join(s).await?;
+    old.clone().with(&["range"]).take_assignment(s, &[&old]).await?;
+    let mut new = Member::new(s, Some("instance")).with(&["other"]);
+    new.join_alone(s).await?;
+    same("whether a successor with another protocol rebalances", new.generation > old.generation, true)
 }
 
 /// A group of other clients than consumers, whose members vote on its protocol.

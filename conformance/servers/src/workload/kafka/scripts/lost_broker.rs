@@ -1,6 +1,7 @@
 //! Scripts about partitions while one of their brokers is down, and after it has returned.
 
 use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::alter_partition_reassignments::request::{
     ReassignablePartition, ReassignableTopic,
@@ -24,7 +25,7 @@ type Reassignment = (i32, Vec<i32>, Vec<i32>, Vec<i32>);
 
 impl Script {
     /// Gives each broker a partition with this many replicas, of which it is the first, and with one record.
-    async fn create_ring(&mut self, replicas: usize, config: &[(&str, &str)]) -> Step {
+    pub(super) async fn create_ring(&mut self, replicas: usize, config: &[(&str, &str)]) -> Step {
         let ids = self.broker_ids();
         let from = |first| ids.iter().cycle().skip(first).take(replicas.min(ids.len())).copied().collect();
         let mut topic = self.assigned_topic((0..ids.len()).map(from).collect());
@@ -37,10 +38,10 @@ impl Script {
         Ok(())
     }
 
-    /// Waits until a broker is lost and fenced, if any is to be. Returns its id and those of the next two, and turns to its partition in the ring.
-    async fn await_loss(&mut self) -> Step<Option<[i32; 3]>> {
+    /// Waits until a broker is lost and fenced. Returns its id and those of the next two, and turns to its partition in the ring.
+    pub(super) async fn await_loss(&mut self) -> Step<[i32; 3]> {
         self.await_stage(Stage::NodeLost).await?;
-        let Some(node) = self.attempt.lost() else { return Ok(None) };
+        let node = self.attempt.lost()?;
         let (ids, lost) = (self.broker_ids(), self.client.shared.context.ids[&node]);
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
         eventually!(
@@ -54,10 +55,16 @@ impl Script {
         );
         let place = ids.iter().position(|id| *id == lost).unwrap_or_default();
         self.partition.index = place as i32;
-        Ok(Some([0, 1, 2].map(|next| ids[(place + next) % ids.len()])))
+        Ok([0, 1, 2].map(|next| ids[(place + next) % ids.len()]))
     }
 
-    async fn await_partition(&mut self, step: &str, expected: State) -> Step {
+    /// Waits for a partition without offline replicas, whose ISR is these nodes. The first leads.
+    pub(super) async fn await_isr(&mut self, nodes: &[Node]) -> Step {
+        let isr = sorted(nodes.iter().map(|node| self.id_of(*node)));
+        self.await_partition("the leader and the ISR", (self.id_of(nodes[0]), isr, vec![])).await
+    }
+
+    pub(super) async fn await_partition(&mut self, step: &str, expected: State) -> Step {
         eventually!(
             self,
             step,
@@ -71,7 +78,7 @@ impl Script {
         Ok(())
     }
 
-    fn reassign(&self, replicas: Option<&[i32]>) -> AlterPartitionReassignmentsRequest {
+    pub(super) fn reassign(&self, replicas: Option<&[i32]>) -> AlterPartitionReassignmentsRequest {
         let partition = ReassignablePartition {
             partition_index: self.partition.index,
             replicas: replicas.map(Vec::from),
@@ -80,7 +87,7 @@ impl Script {
         AlterPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics, ..Default::default() }
     }
 
-    async fn reassignments(&mut self) -> Step<Vec<Reassignment>> {
+    pub(super) async fn reassignments(&mut self) -> Step<Vec<Reassignment>> {
         let partition_indexes = (0..self.broker_ids().len() as i32).collect();
         let topics =
             Some(vec![ListPartitionReassignmentsTopics { name: self.name.clone(), partition_indexes }]);
@@ -103,7 +110,7 @@ pub(super) async fn offline_partitions(s: &mut Script) -> Step {
     s.gets("an unknown partition", s.elect(PREFERRED, 99), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
     s.gets("a partition with a leader", s.elect(UNCLEAN, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
 
-    let Some([lost, next, _]) = s.await_loss().await? else { return Ok(()) };
+    let [lost, next, _] = s.await_loss().await?;
     let index = s.partition.index;
     s.await_partition("a partition that lost its leader", (next, vec![next], vec![lost])).await?;
     s.gets("a lost broker", s.elect(PREFERRED, index), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE).await?;
@@ -164,7 +171,7 @@ pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
     s.partition.index = 99;
     s.gets("an unknown partition", s.reassign(Some(&ids)), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
 
-    let Some([lost, next, third]) = s.await_loss().await? else { return Ok(()) };
+    let [lost, next, third] = s.await_loss().await?;
     let [moved, kept] = [1, 2].map(|later| (s.partition.index + later) % ids.len() as i32);
     for index in [moved, kept] {
         s.partition.index = index;
@@ -192,7 +199,7 @@ pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
 /// Below `min.insync.replicas` nothing is committed, until the minimum is lowered (KIP-966).
 pub(super) async fn minimum_isr(s: &mut Script) -> Step {
     s.create_ring(2, &[(MIN_ISR, "2")]).await?;
-    let Some([lost, ..]) = s.await_loss().await? else { return Ok(()) };
+    let [lost, ..] = s.await_loss().await?;
     // The follower's loss leaves the leader with its high watermark.
     let ids = s.broker_ids();
     s.partition.index = (s.partition.index + ids.len() as i32 - 1) % ids.len() as i32;
@@ -222,4 +229,19 @@ pub(super) async fn minimum_isr(s: &mut Script) -> Step {
     s.ok("a lower minimum", s.alter(SET, MIN_ISR, "1")).await?;
     s.append(s.produce_one("accepted"), 2).await?;
     same("the records under a lower minimum", s.keys(false).await?.as_str(), "k uncommitted accepted")
+}
+
+/// A fenced broker counts for the replication factor, but is neither preferred nor in sync.
+pub(super) async fn fenced_placement(s: &mut Script) -> Step {
+    let ([lost, next, _], ids) = (s.await_loss().await?, sorted(s.broker_ids()));
+    s.begin_topic(s.topic(1, ids.len() as i16, &[])).await?;
+    s.gets("fewer replicas", s.extend(2, Some(vec![next])), ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
+    s.ok("one more partition", s.extend(2, None)).await?;
+    eventually!(s, "the number of partitions", s.replicas().await?.len(), 2);
+    for it in s.ok("a topic", s.metadata()).await?.partitions {
+        let is_used = it.isr_nodes.contains(&lost) || it.replica_nodes.first() == Some(&lost);
+        same("whether a lost broker is preferred or in sync", is_used, false)?;
+        same("a partition's brokers", &sorted(it.replica_nodes), &ids)?;
+    }
+    Ok(())
 }

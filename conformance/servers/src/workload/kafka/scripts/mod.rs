@@ -2,15 +2,29 @@
 
 mod cleanup;
 mod cluster;
+mod compacted_logs;
+mod connections;
 mod consumer_groups;
+mod group_failover;
+mod group_timers;
 mod groups;
+mod isr;
+mod logs;
 mod lost_broker;
+mod moves;
 mod offsets;
+mod purgatory;
+mod quorum;
+mod random_consumers;
 mod records;
 mod requests;
+mod rewrites;
+mod roles;
 mod script;
 mod several;
 mod topics;
+mod transaction_races;
+mod transaction_states;
 mod transactions;
 
 use std::time::Duration;
@@ -37,6 +51,8 @@ const TOPICS: Requirement = ("clients/responses/3", "that requests about topics 
 const GROUPS: Requirement = ("clients/responses/4", "that requests about groups get Kafka's responses");
 const TRANSACTIONS: Requirement =
     ("clients/responses/5", "that requests about transactions get Kafka's responses");
+const REPLICAS: Requirement =
+    ("clients/responses/9", "that replicas are elected, truncate and catch up as in Kafka");
 
 impl Scripted for Kafka {
     type Script = Script;
@@ -45,22 +61,39 @@ impl Scripted for Kafka {
         RECORDS => records::{versions, leader_epochs, fetch_limits, fetch_session, validation, sequences};
         RECORDS => records::{invalid_writes, special_offsets};
         RECORDS => several::{several_partitions};
+        RECORDS => purgatory::{summed_fetch, stable_fetch, partial_timeout};
+        RECORDS => rewrites::{recompression, append_time};
+        RECORDS => connections::{pipelining, session_updates};
         CLEANUP => cleanup::{segment_age, compaction_deadline};
+        CLEANUP => cleanup::{retained_producer, uncommitted_cleanup};
+        CLEANUP => compacted_logs::{kept_tombstones, expired_tombstones};
         CLEANUP => cleanup::{retention, compaction, compaction_lag, producer_expiry};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
-        TOPICS => topics::{topic_names, replaced_settings};
+        TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
         TOPICS => several::{several_topics};
-        TOPICS => cluster::{brokers, pages, cluster_default};
-        TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr};
+        TOPICS => cluster::{brokers, pages, cluster_default, overridden_limits};
+        TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};
+        REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};
+        REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};
+        REPLICAS => isr::{produce_timeouts, bumped_epoch, handover, deposed_leader, partial_move};
+        REPLICAS => isr::{deleted_while_waiting, uncounted_fetches};
+        REPLICAS => moves::{leader_throttle, follower_throttle, cancelled_move, shrinking_move, returned_replica};
+        REPLICAS => quorum::{described_quorum, deposed_controller, missed_metadata};
         GROUPS => several::{several_groups};
-        GROUPS => groups::{missing_group, waiting_members, other_protocol};
-        GROUPS => consumer_groups::{assignors, classic_members, full_group};
-        GROUPS => offsets::{commits, offset_expiry};
+        GROUPS => groups::{missing_group, waiting_members, other_protocol, rebalance_causes};
+        GROUPS => consumer_groups::{assignors, classic_members, full_group, cooperative_upgrade};
+        GROUPS => offsets::{commits, offset_expiry, random_offsets, recreated_offsets};
+        GROUPS => group_failover::{deposed_group_coordinator, refused_group_writes, inherited_groups};
+        GROUPS => group_timers::{silent_members, silent_consumers, renewed_sessions};
+        GROUPS => random_consumers::{random_consumers};
         GROUPS => groups::{rebalances, static_member, rebalance_timeout, session_timeout};
         GROUPS => consumer_groups::{reconciliation, static_consumer, subscriptions, revocation_timeout, migration};
         TRANSACTIONS => transactions::{version_1, version_2, producer_epochs, pending_offsets};
         TRANSACTIONS => transactions::{interleaving, transaction_timeout, retried_markers, resumed_markers};
         TRANSACTIONS => transactions::{invalid_transactions};
+        TRANSACTIONS => transaction_states::{transaction_states};
+        TRANSACTIONS => transaction_races::{refused_markers, prepared_transaction, late_verification};
+        TRANSACTIONS => transaction_races::{first_writes, isolated_coordinator, growing_transaction, producer_ids};
     };
 
     const PATIENCE: Duration = RECOVERY;
@@ -76,7 +109,7 @@ impl Scripted for Kafka {
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let mut client = kafka.client("script");
-    let (node, is_clean) = (client.any_node(), client.rng.bool());
+    let node = client.any_node();
     let version = async || {
         client.version::<ProduceRequest>(node, i16::MAX).await.map_err(|failure| failure.to_string())
     };
@@ -84,5 +117,5 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
         client.leave_out("scripts", &Failure::Unsupported("Produce v13"));
         return Ok(());
     }
-    scripts::run(kafka, nemesis, is_clean).await
+    scripts::run(kafka, nemesis).await
 }

@@ -1,5 +1,7 @@
 //! Scripts about committed offsets.
 
+use std::collections::BTreeMap;
+
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::offset_commit::request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -14,6 +16,7 @@ use highwater_wire::messages::{
     DeleteGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
+use super::group_failover::TERMS;
 use super::groups::Member;
 use super::script::{HOUR_MS, Script};
 use crate::workload::kafka::EXPIRY_INTERVAL;
@@ -79,6 +82,13 @@ impl Script {
         self.needs_setting(EXPIRY_INTERVAL)?;
         self.create_partitions(partitions).await?;
         self.ok("a new group", self.commit(1, "")).await
+    }
+
+    /// Another such group, which reads the same topic.
+    pub(super) async fn other_group(&mut self, suffix: &str) -> Step<Self> {
+        let mut other = self.other(suffix);
+        other.ok("a new group", other.commit(1, "")).await?;
+        Ok(other)
     }
 }
 
@@ -179,4 +189,59 @@ pub(super) async fn offset_expiry(s: &mut Script) -> Step {
     let last = OffsetCommitRequest { group_id: s.name.clone(), retention_time_ms: 1, ..unread.commit(4, "") };
     s.ok("the last offset", last).await?;
     s.until("a group whose offsets have expired", s.describe_group(), ErrorCode::GROUP_ID_NOT_FOUND).await
+}
+
+/// Random commits and deletions at one coordinator after another, compared with a map.
+pub(super) async fn random_offsets(s: &mut Script) -> Step {
+    s.create_partitions(4).await?;
+    let mut s = s.moving_group("group").await?;
+    let mut model = BTreeMap::from([(0, (0, 1, 0, String::new()))]);
+    for stage in TERMS {
+        s.await_coordinator(stage).await?;
+        for _ in 0..10 {
+            let found = s.ok("all offsets", s.fetch_all_offsets()).await?;
+            same("all offsets", found, model.values().cloned().collect())?;
+            let rng = &mut s.client.rng;
+            let (index, offset, epoch) = (rng.i32(0..4), rng.i64(0..3) << 31, rng.i32(-1..2));
+            let metadata = "é".repeat(rng.usize(..3));
+            s.partition.index = index;
+            match rng.u8(..10) {
+                0 if !model.is_empty() => {
+                    s.ask("an empty group", s.delete_group(), ErrorCode::NONE).await?;
+                    model.clear();
+                }
+                1..4 if model.len() > 1 => {
+                    s.ok("an offset", s.delete_offset()).await?;
+                    model.remove(&index);
+                }
+                choice => {
+                    let mut request = s.commit(offset, &metadata);
+                    request.topics[0].partitions[0].committed_leader_epoch = epoch;
+                    s.version = Some(9 + i16::from(choice % 2));
+                    s.ok("an offset", request).await?;
+                    model.insert(index, (index, offset, epoch, metadata));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A topic that is created again at once has none of the old offsets, and keeps its own.
+pub(super) async fn recreated_offsets(s: &mut Script) -> Step {
+    s.create_partitions(2).await?;
+    let mut group = s.moving_group("group").await?;
+    (group.partition.index, group.version) = (1, Some(9));
+    group.ok("a topic's name", group.commit(2, "")).await?;
+    s.ok("a topic with offsets", s.delete_topic()).await?;
+    s.create_partitions(2).await?;
+    group.gets("the old topic's id", group.commit(3, ""), ErrorCode::UNKNOWN_TOPIC_ID).await?;
+    group.partition = s.partition.clone();
+    group.ok("the new topic", group.commit(4, "")).await?;
+    eventually!(s, "whether an old offset is left", group.offsets().await?.contains(&2), false);
+    for stage in TERMS {
+        group.await_coordinator(stage).await?;
+        same("the new topic's offsets", group.offsets().await?, vec![4])?;
+    }
+    Ok(())
 }

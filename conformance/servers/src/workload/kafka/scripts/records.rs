@@ -41,7 +41,7 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 
 /// The replica id with which ListOffsets may ask a follower.
-const DEBUGGING: i32 = -2;
+pub(super) const DEBUGGING: i32 = -2;
 
 /// Records with this key only fill segments.
 pub(super) const FILLER: &str = "-";
@@ -62,7 +62,7 @@ pub(super) fn batch_of(key: &str, timestamps: &[i64]) -> Vec<u8> {
     batch_from(BatchBuilder::default(), key, timestamps)
 }
 
-fn compressed(batch: Vec<u8>, codec: Codec) -> Vec<u8> {
+pub(super) fn compressed(batch: Vec<u8>, codec: Codec) -> Vec<u8> {
     codec::compressed(batch, codec).expect("the suite's own batch is valid")
 }
 
@@ -70,7 +70,7 @@ fn partitions(response: FetchResponse) -> impl Iterator<Item = PartitionData> {
     response.responses.into_iter().flat_map(|topic| topic.partitions)
 }
 
-fn decode(data: &PartitionData, from: i64) -> Step<(Vec<Record>, Option<i64>)> {
+pub(super) fn decode(data: &PartitionData, from: i64) -> Step<(Vec<Record>, Option<i64>)> {
     read_committed::decode(data, from)
         .map_err(|found| End::Wrong { step: "the fetched batches".to_owned(), found })
 }
@@ -184,7 +184,7 @@ impl Script {
     }
 
     /// If there is only one, a follower's session takes it.
-    fn has_session_slots(&self) -> bool {
+    pub(super) fn has_session_slots(&self) -> bool {
         self.client.shared.context.settings.get(SESSION_SLOTS).is_none_or(|slots| slots != "1")
     }
 

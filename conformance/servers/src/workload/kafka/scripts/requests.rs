@@ -11,11 +11,11 @@ pub(super) enum To {
     Transaction,
 }
 
-pub(super) trait Request: ApiRequest + Clone {
+pub(super) trait Request: ApiRequest<Response: Send> + Clone + Send + Sync + 'static {
     const TO: To;
     /// The highest version that clients send.
     const HIGHEST: i16;
-    type Part;
+    type Part: Send;
 
     /// The first entry of the response, or all of it, with its error. `None` if an entry is missing.
     fn part(response: Self::Response) -> Option<(ErrorCode, Self::Part)>;
@@ -98,6 +98,10 @@ requests! {
         Some((any_error(it.error_code, inner.map(|one| one.error_code)), ()))
     };
     ListPartitionReassignmentsRequest, Any, 0, m::ListPartitionReassignmentsResponse, first!();
+    DescribeQuorumRequest, Any, 2, m::describe_quorum::response::PartitionData, |it| {
+        let part = it.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+        Some((any_error(it.error_code, [part.error_code].into_iter()), part))
+    };
     DescribeClusterRequest, Any, 2, m::DescribeClusterResponse, first!();
     DescribeTopicPartitionsRequest, Any, 0, m::DescribeTopicPartitionsResponse, |it| Some((it.topics.first()?.error_code, it));
     DescribeLogDirsRequest, Any, 4, m::DescribeLogDirsResponse, first!();

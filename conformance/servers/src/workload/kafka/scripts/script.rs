@@ -1,5 +1,6 @@
 //! Routes and retries the requests of a script.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
@@ -15,6 +16,9 @@ use crate::workload::scripts::{Attempt, End, Stage, Step, wrong};
 pub(super) const LONG_MS: i32 = 850_000;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
+
+/// Scripts have a thousand requests. Inlining each would take minutes to compile.
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = Step<T>> + Send + 'a>>;
 
 pub(in crate::workload) struct Script {
     pub(super) client: Client,
@@ -71,19 +75,22 @@ impl Script {
         Ok(())
     }
 
-    pub(super) async fn ok<R: Request>(&mut self, step: &str, request: R) -> Step<R::Part> {
-        self.gets(step, request, ErrorCode::NONE).await
+    pub(super) fn ok<'a, R: Request>(&'a mut self, step: &'a str, request: R) -> Boxed<'a, R::Part> {
+        self.gets(step, request, ErrorCode::NONE)
     }
 
     /// Sends a request that must get this error code.
-    pub(super) async fn gets<R: Request>(
-        &mut self,
-        step: &str,
+    #[inline(never)]
+    pub(super) fn gets<'a, R: Request>(
+        &'a mut self,
+        step: &'a str,
         request: R,
         expected: ErrorCode,
-    ) -> Step<R::Part> {
-        let (code, part) = self.ask(step, request, expected).await?;
-        same_code(R::API_KEY, step, code, expected).map(|()| part)
+    ) -> Boxed<'a, R::Part> {
+        Box::pin(async move {
+            let (code, part) = self.ask(step, request, expected).await?;
+            same_code(R::API_KEY, step, code, expected).map(|()| part)
+        })
     }
 
     /// Repeats a request that succeeds, until it gets this error code.
@@ -98,18 +105,45 @@ impl Script {
     }
 
     /// Retries a request as Kafka's clients do, unless its error is the expected one.
-    pub(super) async fn ask<R: Request>(
-        &mut self,
-        step: &str,
+    #[inline(never)]
+    pub(super) fn ask<'a, R: Request>(
+        &'a mut self,
+        step: &'a str,
         request: R,
         expected: ErrorCode,
-    ) -> Step<(ErrorCode, R::Part)> {
-        self.ask_for(step, request, expected, R::part).await
+    ) -> Boxed<'a, (ErrorCode, R::Part)> {
+        Box::pin(self.ask_for(step, request, expected, R::part))
     }
 
     /// Returns the whole response, whatever errors are in it.
-    pub(super) async fn whole<R: Request>(&mut self, step: &str, request: R) -> Step<R::Response> {
-        Ok(self.ask_for(step, request, ErrorCode::NONE, |whole| Some((ErrorCode::NONE, whole))).await?.1)
+    #[inline(never)]
+    pub(super) fn whole<'a, R: Request>(&'a mut self, step: &'a str, request: R) -> Boxed<'a, R::Response> {
+        Box::pin(async move {
+            Ok(self.ask_for(step, request, ErrorCode::NONE, |whole| Some((ErrorCode::NONE, whole))).await?.1)
+        })
+    }
+
+    /// Sends a request to this node, without a retry. `None` if no response comes in time, or the connection ends.
+    #[inline(never)]
+    pub(super) fn once<R: Request>(
+        &mut self,
+        node: Node,
+        request: R,
+        wait_ms: i32,
+    ) -> Boxed<'_, Option<(ErrorCode, R::Part)>> {
+        Box::pin(async move {
+            self.attempt.note_wait(format!("{:?} at n{node}: no response", R::API_KEY))?;
+            let (highest, wait) =
+                (self.version.take().unwrap_or(R::HIGHEST), Duration::from_millis(wait_ms as u64));
+            match self.client.ask(node, request, highest, wait).await {
+                Ok(response) => Ok(R::part(response)),
+                Err(failure) if failure.is_unsupported() => Err(End::Unsupported(failure.to_string())),
+                Err(_) => {
+                    self.client.disconnect(node);
+                    Ok(None)
+                }
+            }
+        })
     }
 
     async fn ask_for<R: Request, T>(
@@ -148,6 +182,7 @@ impl Script {
     }
 
     async fn route(&mut self, to: To, node: Option<Node>) -> Result<Node, Failure> {
+        self.client.avoided = self.attempt.isolated();
         match (node, to) {
             (Some(node), _) => Ok(node),
             (None, To::Any) => Ok(self.client.any_node()),

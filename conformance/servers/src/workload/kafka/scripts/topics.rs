@@ -23,7 +23,7 @@ use crate::workload::kafka::AUTO_CREATION;
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::recorder::lock;
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 
 /// The operations of IncrementalAlterConfigs.
 pub(super) const SET: i8 = 0;
@@ -448,4 +448,49 @@ pub(super) async fn replaced_settings(s: &mut Script) -> Step {
         }
     }
     Ok(())
+}
+
+/// A refused request and a deleted topic leave no settings behind.
+pub(super) async fn discarded_settings(s: &mut Script) -> Step {
+    const LIMIT: (&str, &str) = ("max.message.bytes", "50");
+    s.create_as(s.topic(1, 1, &[LIMIT, ("flush.ms", "20")])).await?;
+    s.ok("a topic", s.delete_topic()).await?;
+    s.gets("too many replicas", creating(s.topic(1, 99, &[LIMIT])), ErrorCode::INVALID_REPLICATION_FACTOR)
+        .await?;
+    s.create_partitions(1).await?;
+    let invalid = [
+        ("min.insync.replicas", "0"),
+        ("retention.ms", "-2"),
+        ("index.interval.bytes", "2147483648"),
+        ("min.cleanable.dirty.ratio", "1.5"),
+        ("unclean.leader.election.enable", "yes"),
+        ("compression.type", "x"),
+        ("cleanup.policy", "delete,x"),
+    ];
+    for (key, value) in invalid {
+        let mut request = s.alter(SET, LIMIT.0, LIMIT.1);
+        request.resources[0].configs.append(&mut s.alter(SET, key, value).resources[0].configs);
+        s.gets(&format!("{key}={value}"), request, ErrorCode::INVALID_CONFIG).await?;
+    }
+    s.ok("a list that has its default", s.alter(APPEND, "cleanup.policy", "compact")).await?;
+    for (offset, stage) in (0..).zip([Stage::Healthy, Stage::Restarted]) {
+        s.await_stage(stage).await?;
+        s.append(s.produce_one("k"), offset).await?;
+        s.await_settings("cleanup.policy=delete,compact").await?;
+    }
+    Ok(())
+}
+
+/// A broker gets more new replicas than it may create at a time. That would hold up a larger cluster's other scripts.
+pub(super) async fn many_partitions(s: &mut Script) -> Step {
+    const COUNT: i32 = 210;
+    if s.broker_ids().len() > 1 {
+        return Err(End::NotDrawn("a single node"));
+    }
+    s.create_partitions(COUNT as usize).await?;
+    for index in 0..COUNT {
+        s.partition.index = index;
+        s.append(s.produce_one("k"), 0).await?;
+    }
+    s.ok("a large topic", s.delete_topic()).await
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::operation::Node;
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::messages::add_partitions_to_txn::request::AddPartitionsToTxnTopic;
 use highwater_wire::messages::describe_transactions::response::TransactionState;
@@ -24,17 +25,17 @@ use crate::client::now;
 use crate::workload::kafka::TRANSACTION_REPLICAS;
 use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
-use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
-const OPPOSITE: &str = "the opposite decision";
+pub(super) const OPPOSITE: &str = "the opposite decision";
 
 #[derive(Clone, Default)]
 pub(super) struct Producer {
     pub(super) id: i64,
-    epoch: i16,
-    is_version_2: bool,
+    pub(super) epoch: i16,
+    pub(super) is_version_2: bool,
     /// The next sequence number in each partition.
-    sequences: BTreeMap<i32, i32>,
+    pub(super) sequences: BTreeMap<i32, i32>,
     /// How old its records are.
     pub(super) age_ms: i64,
 }
@@ -44,14 +45,14 @@ impl Producer {
         Self::new(s, true, LONG_MS).await
     }
 
-    async fn new(s: &mut Script, is_version_2: bool, timeout_ms: i32) -> Step<Self> {
+    pub(super) async fn new(s: &mut Script, is_version_2: bool, timeout_ms: i32) -> Step<Self> {
         needs(s.client.shared.support().version_2, "transaction.version 2")?;
         s.needs_setting(TRANSACTION_REPLICAS)?;
         let given = s.ok("a new producer", s.init(timeout_ms, (-1, -1))).await?;
         Ok(Self { id: given.producer_id, epoch: given.producer_epoch, is_version_2, ..Self::default() })
     }
 
-    fn add(&self, s: &Script) -> AddPartitionsToTxnRequest {
+    pub(super) fn add(&self, s: &Script) -> AddPartitionsToTxnRequest {
         AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: s.name.clone(),
             v3_and_below_producer_id: self.id,
@@ -65,14 +66,35 @@ impl Producer {
     }
 
     /// Sends its next batch, which must get this error code.
-    async fn produce(&self, s: &mut Script, step: &str, key: &str, code: ErrorCode) -> Step<i64> {
+    pub(super) async fn produce(&self, s: &mut Script, step: &str, key: &str, code: ErrorCode) -> Step<i64> {
+        let request = self.next_write(s, key);
+        Ok(s.gets(step, request, code).await?.base_offset)
+    }
+
+    pub(super) fn next_batch(&self, s: &Script) -> BatchBuilder {
         let sequence = self.sequences.get(&s.partition.index).copied().unwrap_or(0);
-        let batch = BatchBuilder::default().producer(self.id, self.epoch, sequence).transactional();
-        let request = s.produce(batch_from(batch, key, &[now() - self.age_ms]));
+        BatchBuilder::default().producer(self.id, self.epoch, sequence).transactional()
+    }
+
+    pub(super) fn next_write(&self, s: &mut Script, key: &str) -> ProduceRequest {
+        self.write_of(s, batch_from(self.next_batch(s), key, &[now() - self.age_ms]))
+    }
+
+    /// Also sets the version of the script's next request.
+    pub(super) fn write_of(&self, s: &mut Script, batch: Vec<u8>) -> ProduceRequest {
         s.version = (!self.is_version_2).then_some(OLD_PRODUCE);
-        Ok(s.gets(step, ProduceRequest { transactional_id: Some(s.name.clone()), ..request }, code)
-            .await?
-            .base_offset)
+        ProduceRequest { transactional_id: Some(s.name.clone()), ..s.produce(batch) }
+    }
+
+    /// Also sets the version of the script's next request.
+    pub(super) fn decision(&self, s: &mut Script, committed: bool) -> EndTxnRequest {
+        s.version = (!self.is_version_2).then_some(OLD_END);
+        EndTxnRequest {
+            transactional_id: s.name.clone(),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            committed,
+        }
     }
 
     pub(super) async fn write(&mut self, s: &mut Script, key: &str) -> Step<i64> {
@@ -85,14 +107,14 @@ impl Producer {
     }
 
     /// Sends an EndTxn that must get this error code. Returns the next epoch.
-    async fn try_end(&self, s: &mut Script, step: &str, committed: bool, code: ErrorCode) -> Step<i16> {
-        s.version = (!self.is_version_2).then_some(OLD_END);
-        let request = EndTxnRequest {
-            transactional_id: s.name.clone(),
-            producer_id: self.id,
-            producer_epoch: self.epoch,
-            committed,
-        };
+    pub(super) async fn try_end(
+        &self,
+        s: &mut Script,
+        step: &str,
+        committed: bool,
+        code: ErrorCode,
+    ) -> Step<i16> {
+        let request = self.decision(s, committed);
         let (found, response) = s.ask(step, request, code).await?;
         // With KAFKA-20785 fixed, a commit after the abort is fenced.
         if !(step == OPPOSITE && self.is_version_2 && committed && found == ErrorCode::PRODUCER_FENCED) {
@@ -129,7 +151,32 @@ impl Producer {
 }
 
 impl Script {
-    fn init(
+    pub(super) async fn transaction_coordinator(&mut self) -> Step<Node> {
+        let coordinator_keys = vec![self.name.clone()];
+        let request =
+            FindCoordinatorRequest { key_type: TRANSACTION_KEY, coordinator_keys, ..Default::default() };
+        let id = self.ok("a transactional id", request).await?.node_id;
+        self.client.node_of(id).ok_or_else(|| wrong("the coordinator", &id, &"a broker"))
+    }
+
+    pub(super) fn abort_marker(
+        &self,
+        (producer_id, producer_epoch): (i64, i16),
+        coordinator_epoch: i32,
+    ) -> WriteTxnMarkersRequest {
+        let partition_indexes = vec![self.partition.index];
+        let topics = vec![WritableTxnMarkerTopic { name: self.partition.name.clone(), partition_indexes }];
+        let marker = WritableTxnMarker {
+            producer_id,
+            producer_epoch,
+            coordinator_epoch,
+            topics,
+            ..Default::default()
+        };
+        WriteTxnMarkersRequest { markers: vec![marker] }
+    }
+
+    pub(super) fn init(
         &self,
         transaction_timeout_ms: i32,
         (producer_id, producer_epoch): (i64, i16),
@@ -144,7 +191,7 @@ impl Script {
         }
     }
 
-    async fn committed_offset(&mut self, timestamp: i64) -> Step<i64> {
+    pub(super) async fn committed_offset(&mut self, timestamp: i64) -> Step<i64> {
         Ok(self
             .ok("read_committed", ListOffsetsRequest { isolation_level: 1, ..self.look_up(timestamp, -1) })
             .await?
@@ -162,7 +209,7 @@ impl Script {
         Ok(())
     }
 
-    async fn await_state(&mut self, state: &'static str) -> Step<TransactionState> {
+    pub(super) async fn await_state(&mut self, state: &'static str) -> Step<TransactionState> {
         let mut found;
         let request = DescribeTransactionsRequest { transactional_ids: vec![self.name.clone()] };
         eventually!(
@@ -322,19 +369,8 @@ pub(super) async fn producer_epochs(s: &mut Script) -> Step {
         (old.id, true),
     )?;
 
-    let (producer_id, name) = (s.producer_id().await?, s.name.clone());
-    let marker = |producer_epoch, coordinator_epoch| {
-        let topics = vec![WritableTxnMarkerTopic { name: name.clone(), partition_indexes: vec![0] }];
-        WriteTxnMarkersRequest {
-            markers: vec![WritableTxnMarker {
-                producer_id,
-                producer_epoch,
-                coordinator_epoch,
-                topics,
-                ..Default::default()
-            }],
-        }
-    };
+    let (id, same_partition) = (s.producer_id().await?, s.fork());
+    let marker = |epoch, coordinator_epoch| same_partition.abort_marker((id, epoch), coordinator_epoch);
     s.ok("a marker", marker(3, 5)).await?;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
@@ -552,14 +588,9 @@ pub(super) async fn invalid_transactions(s: &mut Script) -> Step {
     )?;
     s.await_state("Empty").await?;
     producer.write(s, "a").await?;
-    let request = FindCoordinatorRequest {
-        key_type: TRANSACTION_KEY,
-        coordinator_keys: vec![s.name.clone()],
-        ..Default::default()
-    };
-    let coordinator = s.ok("a transactional id", request).await?.node_id;
+    let coordinator = s.transaction_coordinator().await?;
     for node in s.client.shared.context.nodes() {
-        if s.client.node_of(coordinator) != Some(node) {
+        if node != coordinator {
             let (step, code) = ("another coordinator's id", ErrorCode::NOT_COORDINATOR);
             s.node = Some(node);
             s.gets(step, s.init(LONG_MS, (-1, -1)), code).await?;

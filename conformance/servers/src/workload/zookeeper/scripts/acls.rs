@@ -2,14 +2,14 @@
 
 use std::net::Ipv4Addr;
 
-use highwater_jute::request::MultiRequest;
+use highwater_jute::request::{DeleteRequest, MultiRequest, SetAclRequest, SetDataRequest};
 use highwater_jute::{Acl, CreateMode, Request, Response};
 
 use super::client::{
-    Client, OK, Script, auth, check, create_as, create_guarded, delete, exists, multi, on, reading, set,
-    set_acl,
+    Client, OK, Script, auth, check, create, create_as, create_guarded, delete, exists, multi, on, reading,
+    set, set_acl,
 };
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted, wrong};
 use crate::workload::zookeeper::SUPER_DIGEST;
 use crate::workload::zookeeper::codec::{PASSWORD, PERMISSIONS, parse_acl};
 
@@ -18,7 +18,7 @@ const DENIED: &str = "NoAuth";
 
 impl Client {
     /// The znode must have this ACL, in any order.
-    async fn has_acl(&mut self, step: &str, path: &str, expected: Vec<Acl>) -> Step {
+    pub(super) async fn has_acl(&mut self, step: &str, path: &str, expected: Vec<Acl>) -> Step {
         match self.ok(step, Request::GetAcl(on(path))).await? {
             Response::GetAcl(found) => same(step, sorted(found.acl), sorted(expected)),
             other => Err(wrong(step, &other, &expected)),
@@ -160,7 +160,9 @@ pub(super) async fn addresses(s: &mut Script) -> Step {
         let mut client = s.open(Some(node)).await?;
         let own = client.identities().await?;
         same("a new connection's schemes", own.iter().map(|it| it.0.as_str()).collect(), vec!["ip"])?;
-        let Ok(own) = own[0].1.parse::<Ipv4Addr>() else { return Ok(()) };
+        let Ok(own) = own[0].1.parse::<Ipv4Addr>() else {
+            return Err(End::Unsupported("the servers see no IPv4 address".to_owned()));
+        };
         let flipped = |bits: u32| Ipv4Addr::from(u32::from(own) ^ bits);
         let mut networks = vec![
             (own.to_string(), OK),
@@ -182,6 +184,103 @@ pub(super) async fn addresses(s: &mut Script) -> Step {
             for request in [Request::GetData(reading(&path)), set(&path)] {
                 client.gets(&step, request, expected).await?;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Whose ACL counts, also if it is still uncommitted, and which error comes first.
+pub(super) async fn denials(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let [a, child, b, below] = ["a", "a/x", "b", "b/x"].map(|name| s.path(name));
+    let nobody = "digest:nobody:hash:rwcda";
+    for request in [create_guarded(&a, "world:anyone:ca"), create(&child), set_acl(&a, "world:anyone:r")] {
+        client.ok("a read-only znode with an open child", request).await?;
+    }
+    let after = |request| multi([create_guarded(&b, nobody), request]);
+    let cases = [
+        ("a child that exists", create(&child), DENIED),
+        ("an open child", delete(&child), DENIED),
+        ("an open child", set(&child), OK),
+        ("a parent", delete(&a), "NotEmpty"),
+        (
+            "a parent's wrong version",
+            Request::Delete(DeleteRequest { path: a.clone(), version: 7 }),
+            "BadVersion",
+        ),
+        (
+            "a wrong version",
+            Request::SetData(SetDataRequest { path: a.clone(), data: None, version: 7 }),
+            DENIED,
+        ),
+        (
+            "a wrong version",
+            Request::SetAcl(SetAclRequest { path: a.clone(), acl: Acl::open(), version: 7 }),
+            DENIED,
+        ),
+        ("a container", create_as(&s.path("a/y"), CreateMode::Container), DENIED),
+        ("an ephemeral znode", create_as(&s.path("a/y"), CreateMode::Ephemeral), DENIED),
+        ("a write to a new znode", after(set(&b)), "Ok NoAuth"),
+        ("a check of a new znode", after(check(&b, 7)), "Ok NoAuth"),
+        ("a child of a new znode", after(create(&below)), "Ok NoAuth"),
+        ("the deletion of a new znode", after(delete(&b)), "Ok Ok"),
+        ("the members", set("/zookeeper/config"), DENIED),
+    ];
+    for (step, request, expected) in cases {
+        client.gets(step, request, expected).await?;
+    }
+    client.log_in("alice").await?;
+    client.gets("a password with a colon", auth("digest", "carol:a:b"), OK).await?;
+    let written = multi([create_guarded(&b, "auth::wa,world:anyone:r"), set(&b)]);
+    client.gets("auth in a multi", written, "Ok Ok").await?;
+    let acl = "digest:alice:wa,digest:carol:DeKVdLrTMtcNvMf45yvRW9Xnx+Q=:wa,world:anyone:r";
+    client.has_acl("auth among other entries", &b, parse_acl(acl)).await?;
+    client.gets("a permission that the users lack", create(&below), DENIED).await
+}
+
+/// A few znodes take and drop a few ACLs at random. A server that stores each ACL once must count its users, also in a snapshot.
+pub(super) async fn shared_acls(s: &mut Script) -> Step {
+    let may_write = |number: u8| number.is_multiple_of(2);
+    let acl = |number: u8| {
+        format!(
+            "world:anyone:ra{},digest:shared{}:hash:r",
+            if may_write(number) { "w" } else { "" },
+            number / 2
+        )
+    };
+    let mut client = s.begin().await?;
+    // Each znode's path, ACL and aversion.
+    let mut znodes: Vec<_> = (0..4_u8).map(|number| (s.path(&number.to_string()), number / 2, 0)).collect();
+    for (path, number, _) in &znodes {
+        client.ok("a znode", create_guarded(path, &acl(*number))).await?;
+    }
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let mut client = s.open(None).await?;
+    for _ in 0..30 {
+        let (path, number, aversion) = &mut znodes[s.rng.usize(..4)];
+        *number = s.rng.u8(..5);
+        if s.rng.u8(..3) == 0 {
+            client
+                .gets("a replaced znode", multi([delete(path), create_guarded(path, &acl(*number))]), "Ok Ok")
+                .await?;
+            *aversion = 0;
+        } else {
+            let request =
+                SetAclRequest { path: path.clone(), acl: parse_acl(&acl(*number)), version: *aversion };
+            client.post(vec![Request::SetAcl(request); 2]).await?;
+            for expected in [None, Some("BadVersion")] {
+                same(
+                    "two setACL with one version",
+                    client.next_response().await?.err().as_deref(),
+                    expected,
+                )?;
+            }
+            *aversion += 1;
+        }
+        client.gets("a new ACL", set(path), if may_write(*number) { OK } else { DENIED }).await?;
+        for (path, number, _) in &znodes {
+            client.has_acl("an ACL that znodes share", path, parse_acl(&acl(*number))).await?;
         }
     }
     Ok(())

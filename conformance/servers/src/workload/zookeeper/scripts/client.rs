@@ -1,29 +1,32 @@
 //! The connections of a script. Nothing that they send is in the history, so it need not be valid.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_jute::connect::{
-    ConnectRequest, ConnectResponse, ReplyHeader, WatcherEvent, event, state, xid,
+    ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, WatcherEvent, event, state, xid,
 };
 use highwater_jute::request::{
     AuthRequest, CheckRequest, CreateRequest, CreateTtlRequest, DeleteRequest, MultiRequest, PathRequest,
     ReadRequest, SetAclRequest, SetDataRequest,
 };
 use highwater_jute::response::OpResult;
-use highwater_jute::{Acl, CreateMode, Record, Request, Response, Stat};
+use highwater_jute::{Acl, CreateMode, OpCode, Record, Request, Response, Stat};
 use tokio::time::Instant;
 
 use crate::workload::Context;
 use crate::workload::scripts::{Attempt, End, Step, same, sorted, wrong};
 use crate::workload::zookeeper::codec::{PASSWORD, error_name, parse_acl};
-use crate::workload::zookeeper::connection::{Broken, Connection, frame};
+use crate::workload::zookeeper::connection::{Broken, Connection, Report, frame};
 use crate::workload::zookeeper::session::{exchange, read, write_request};
 
 /// The result of a request that succeeds.
 pub(super) const OK: &str = "Ok";
+
+const PIPELINED: &str = "a pipelined request";
 
 /// A server that takes longer to open a session is asked again.
 const CONNECTING: Duration = Duration::from_secs(10);
@@ -55,6 +58,16 @@ pub(super) fn new_session() -> ConnectRequest {
 impl Script {
     pub(super) fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.root)
+    }
+
+    /// The leader, or else the last server that does not lead: an observer, if there is one. Failing that, the first server.
+    pub(super) async fn server(&self, is_leader: bool) -> Option<Node> {
+        for (node, address) in self.context.addresses.iter().rev() {
+            if Report::of(address).await.is_ok_and(|report| report.is_leader == is_leader) {
+                return Some(*node);
+            }
+        }
+        self.context.nodes().first().copied()
     }
 
     /// Creates the script's znode. Returns the client that did.
@@ -89,6 +102,7 @@ impl Script {
                         xid: 0,
                         zxid: 0,
                         events: Vec::new(),
+                        in_flight: VecDeque::new(),
                     });
                 }
                 Err(broken) => self.attempt.retry(wrong(&format!("n{node}"), &broken, &"a session")).await?,
@@ -106,6 +120,8 @@ pub(super) struct Client {
     /// That of the last response.
     pub(super) zxid: i64,
     events: Vec<WatcherEvent>,
+    /// The xid and operation of each request without a response.
+    in_flight: VecDeque<(i32, OpCode)>,
 }
 
 impl Client {
@@ -157,21 +173,70 @@ impl Client {
         }
     }
 
-    async fn exchange(&mut self, request: &Request) -> Result<Result<Response, String>, Broken> {
+    fn encode_with(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
-        let xid = match request {
-            Request::Auth(_) => xid::AUTH,
-            Request::SetWatches(_) | Request::SetWatches2(_) => xid::SET_WATCHES,
+        let xid = match op {
+            OpCode::Auth => xid::AUTH,
+            OpCode::SetWatches | OpCode::SetWatches2 => xid::SET_WATCHES,
             _ => self.xid,
         };
-        self.send_request(xid, request).await?;
+        self.in_flight.push_back((xid, op));
+        let mut bytes = Vec::new();
+        frame(&mut bytes, |out| {
+            RequestHeader { xid, op: op.number() }.write(out);
+            write_body(out);
+        });
+        bytes
+    }
+
+    /// The frame of the next request, which the caller must send.
+    pub(super) fn encode(&mut self, request: &Request) -> Vec<u8> {
+        self.encode_with(request.op(), |out| request.write(out))
+    }
+
+    /// Like [`Self::encode`], without a body.
+    pub(super) fn encode_header(&mut self, op: OpCode) -> Vec<u8> {
+        self.encode_with(op, |_| {})
+    }
+
+    /// Sends requests at once, and does not wait for their responses.
+    pub(super) async fn post(&mut self, requests: Vec<Request>) -> Step {
+        let bytes: Vec<u8> = requests.iter().flat_map(|request| self.encode(request)).collect();
+        self.post_bytes(&bytes).await
+    }
+
+    pub(super) async fn post_bytes(&mut self, bytes: &[u8]) -> Step {
+        self.send(bytes).await.map_err(|broken| self.fail(PIPELINED, broken))
+    }
+
+    /// The response to the oldest request in flight, or the name of its error.
+    pub(super) async fn next_response(&mut self) -> Step<Result<Response, String>> {
+        self.attempt.note_wait(format!("{PIPELINED}: no response"))?;
+        self.read_response().await.map_err(|broken| self.fail(PIPELINED, broken))
+    }
+
+    pub(super) async fn skip_responses(&mut self) -> Step {
+        while !self.in_flight.is_empty() {
+            _ = self.next_response().await?;
+        }
+        Ok(())
+    }
+
+    async fn exchange(&mut self, request: &Request) -> Result<Result<Response, String>, Broken> {
+        let bytes = self.encode(request);
+        self.send(&bytes).await?;
+        self.read_response().await
+    }
+
+    async fn read_response(&mut self) -> Result<Result<Response, String>, Broken> {
+        let (xid, op) = self.in_flight.pop_front().expect("a request is in flight");
         let (header, body) = self.receive().await?;
         self.zxid = header.zxid;
         match header.err {
             _ if header.xid != xid => Err(Broken::Invalid(format!("the xid {} for {xid}", header.xid))),
-            0 => Response::read(request.op(), &mut &body[..])
-                .map(Ok)
-                .map_err(|error| Broken::Invalid(error.to_string())),
+            0 => {
+                Response::read(op, &mut &body[..]).map(Ok).map_err(|error| Broken::Invalid(error.to_string()))
+            }
             code => Ok(Err(error_name(code))),
         }
     }

@@ -2,6 +2,8 @@
 
 mod acls;
 mod client;
+mod expiry;
+mod pipelines;
 mod sessions;
 mod watches;
 mod znodes;
@@ -27,10 +29,13 @@ impl Scripted for ZooKeeper {
     type Script = Script;
 
     const SCRIPTS: Table<Script> = table! {
-        ZNODES => znodes::{paths, modes, multis, large_znodes, containers};
-        ACLS => acls::{invalid_acls, permissions, identities, addresses};
+        ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
+        ZNODES => pipelines::{refilled_container};
+        ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
-        SESSIONS => watches::{watch_modes, restored_watches, guarded_watches};
+        SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
+        SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions};
+        SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions};
     };
 
     /// By default ZooKeeper looks for empty containers once a minute.
@@ -63,6 +68,5 @@ pub(super) async fn run(workload: &mut ZooKeeper, nemesis: &mut Nemesis<'_, Op>)
         return Ok(());
     }
     workload.context.recorder.close();
-    let is_clean = workload.requests.rng.bool();
-    scripts::run(workload, nemesis, is_clean).await
+    scripts::run(workload, nemesis).await
 }

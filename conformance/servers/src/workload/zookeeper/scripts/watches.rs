@@ -1,19 +1,19 @@
 //! Scripts about watches.
 
-use highwater_jute::Request;
 use highwater_jute::request::{AddWatchRequest, SetWatches2Request, WatchesRequest, watcher};
+use highwater_jute::{CreateMode, Request};
 
-use super::client::{OK, Script, create, create_guarded, delete, multi, set, set_acl, watching};
+use super::client::{OK, Script, create, create_as, create_guarded, delete, multi, set, set_acl, watching};
 use crate::workload::scripts::Step;
 use crate::workload::zookeeper::requests::OPEN;
 
 const NONE: &str = "NoWatcher";
 
 /// The modes of addWatch.
-const PERSISTENT: i32 = 0;
-const RECURSIVE: i32 = 1;
+pub(super) const PERSISTENT: i32 = 0;
+pub(super) const RECURSIVE: i32 = 1;
 
-fn add(path: &str, mode: i32) -> Request {
+pub(super) fn add(path: &str, mode: i32) -> Request {
     Request::AddWatch(AddWatchRequest { path: path.to_owned(), mode })
 }
 
@@ -125,4 +125,47 @@ pub(super) async fn guarded_watches(s: &mut Script) -> Step {
         .await?;
     client.log_in("alice").await?;
     client.fires("a znode that a user may read", create_guarded(&hidden, acl), &["created ./hidden"]).await
+}
+
+/// Three clients of one server watch one path, and only the second may always read it.
+pub(super) async fn shared_watches(s: &mut Script) -> Step {
+    let mut first = s.begin().await?;
+    let (mut user, mut last) = (s.open(Some(first.node())).await?, s.open(Some(first.node())).await?);
+    let ([a, b], barrier) = (["a", "a/b"].map(|name| s.path(name)), set(&s.root));
+    let hidden = "world:anyone:wcda,digest:alice:r";
+    let reads = [Request::Exists, Request::GetData, Request::GetChildren, Request::GetChildren2]
+        .map(|read| read(watching(&a)));
+    user.log_in("alice").await?;
+    user.ok("a hidden znode", create_guarded(&a, hidden)).await?;
+    for read in reads.clone() {
+        first.gets("a hidden znode", read, "NoAuth").await?;
+    }
+    user.ok("an open ACL", set_acl(&a, OPEN)).await?;
+    let changes = multi([set(&a), create(&b), delete(&b)]);
+    first.fires("reads that were denied", changes.clone(), &[]).await?;
+
+    for client in [&mut first, &mut user, &mut last] {
+        for read in reads.clone() {
+            client.ok("a watch", read).await?;
+        }
+    }
+    user.ok("a new ACL", set_acl(&a, hidden)).await?;
+    first.fires("writes that are hidden by now", changes, &[]).await?;
+    user.fires("writes that are hidden from others", set_acl(&a, OPEN), &["changed ./a", "children ./a"])
+        .await?;
+    last.fires("writes that another client may see", barrier.clone(), &[]).await?;
+
+    last.ok("an ephemeral znode", create_as(&b, CreateMode::Ephemeral)).await?;
+    for client in [&mut first, &mut user, &mut last] {
+        for request in [add(&a, RECURSIVE), add(&a, RECURSIVE), add(&a, PERSISTENT)] {
+            client.ok("a watch", request).await?;
+        }
+    }
+    let removal = Request::RemoveWatches(of_kind(&a, watcher::PERSISTENT_RECURSIVE));
+    first.gets("a watch that was set twice", removal.clone(), OK).await?;
+    first.gets("a watch that only others have", removal, NONE).await?;
+    last.ok("a session", Request::CloseSession(())).await?;
+    first.fires("a close under a persistent watch", barrier.clone(), &["children ./a"]).await?;
+    user.fires("a close under both watches", barrier, &["deleted ./a/b", "children ./a"]).await?;
+    user.fires("the end of the others' watches", create(&b), &["created ./a/b", "children ./a"]).await
 }

@@ -1,18 +1,22 @@
 //! Scripts about paths, the kinds of znode, multis and large znodes.
 
+use std::collections::BTreeMap;
+
 use highwater_jute::CreateMode::{
     Container, Ephemeral, Persistent, PersistentSequential, PersistentSequentialWithTtl, PersistentWithTtl,
 };
-use highwater_jute::request::{CreateRequest, MultiRequest, SetDataRequest};
+use highwater_jute::request::{CreateRequest, CreateTtlRequest, MultiRequest, SetAclRequest, SetDataRequest};
 use highwater_jute::response::{NumberResponse, OpResult, PathResponse};
-use highwater_jute::{Request, Response};
+use highwater_jute::{Request, Response, Stat};
 
 use super::client::{
-    OK, Script, check, create, create_as, create_ttl, creation, delete, exists, multi, on, reading, set,
-    set_acl,
+    OK, Script, check, create, create_as, create_guarded, create_ttl, creation, delete, exists, multi, on,
+    reading, set, set_acl, watching,
 };
+use super::watches::{RECURSIVE, add};
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::zookeeper::codec::parse_acl;
 use crate::workload::zookeeper::requests::OPEN;
 
 const BAD: &str = "BadArguments";
@@ -186,7 +190,7 @@ pub(super) async fn large_znodes(s: &mut Script) -> Step {
 /// The leader deletes empty containers and idle TTL znodes, also those from before its restart, and no others.
 pub(super) async fn containers(s: &mut Script) -> Step {
     if !s.has_ttl {
-        return Ok(());
+        return Err(End::NotDrawn("extendedTypesEnabled"));
     }
     let (mut client, root) = (s.begin().await?, s.root.clone());
     let path = |name: &str| format!("{root}/{name}");
@@ -226,4 +230,89 @@ pub(super) async fn containers(s: &mut Script) -> Step {
         Vec::new()
     );
     same("the znodes that are left", found.join(" "), kept.join(" "))
+}
+
+/// The leader's own deletions need no permission, fire watches and count in the parent. They spare a znode in a container's place.
+pub(super) async fn deleted_containers(s: &mut Script) -> Step {
+    if !s.has_ttl {
+        return Err(End::NotDrawn("extendedTypesEnabled"));
+    }
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let (mut client, mut owner) = (s.begin().await?, s.open(None).await?);
+    let [parent, container, member, plain, child] =
+        ["p", "p/c", "p/c/e", "plain", "plain/x"].map(|name| s.path(name));
+    owner.ok("a parent", create_guarded(&parent, "world:anyone:rc")).await?;
+    owner
+        .gets(
+            "a container",
+            multi([create_as(&container, Container), create_as(&member, Ephemeral)]),
+            "Ok Ok",
+        )
+        .await?;
+    let replaced =
+        multi([create_as(&plain, Container), delete(&plain), create(&plain), create(&child), delete(&child)]);
+    client.gets("a znode in a container's place", replaced, "Ok Ok Ok Ok Ok").await?;
+    for request in [add(&parent, RECURSIVE), Request::GetChildren(watching(&parent))] {
+        client.ok("a watch", request).await?;
+    }
+    owner.ok("a session", Request::CloseSession(())).await?;
+    eventually!(s, "a container that a close has emptied", client.stat(&container).await?, None);
+    client
+        .fires("a container's deletion", set(&plain), &["deleted ./p/c/e", "deleted ./p/c", "children ./p"])
+        .await?;
+    let found = client.stat(&parent).await?.map(|it| (it.cversion, it.num_children));
+    same("the parent's cversion and children", found, Some((2, 0)))?;
+    client.gets("the parent of a deleted container", delete(&parent), OK).await
+}
+
+/// The root and each kind of znode keep their data, ACL and stat, at every server.
+pub(super) async fn stored_fields(s: &mut Script) -> Step {
+    let (mut client, acl) = (s.begin().await?, parse_acl(&format!("{OPEN},digest:bob:r")));
+    let mut znodes = vec![("/".to_owned(), Some(b"next".to_vec()))];
+    client
+        .ok(
+            "the root",
+            Request::SetAcl(SetAclRequest { path: "/".to_owned(), acl: acl.clone(), version: -1 }),
+        )
+        .await?;
+    client.ok("the root", set("/")).await?;
+    for mode in [Persistent, Container].into_iter().chain(s.has_ttl.then_some(PersistentWithTtl)) {
+        for data in [None, Some(Vec::new()), Some(vec![0, 0xff, 0])] {
+            let (path, acl, flags) = (s.path(&znodes.len().to_string()), acl.clone(), mode.flags());
+            znodes.push((path.clone(), data.clone()));
+            let request = match mode {
+                Persistent => Request::Create2(CreateRequest { path, data, acl, flags }),
+                Container => Request::CreateContainer(CreateRequest { path, data, acl, flags }),
+                // Its lower 32 bits alone would be over at once.
+                _ => Request::CreateTtl(CreateTtlRequest { path, data, acl, flags, ttl: (1 << 32) + 1 }),
+            };
+            client.ok("a znode", request).await?;
+        }
+    }
+    let mut stats = BTreeMap::new();
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.attempt.await_stage(stage).await?;
+        for node in s.context.nodes() {
+            let mut client = s.open(Some(node)).await?;
+            for (path, data) in &znodes {
+                client.has_acl("a stored ACL", path, acl.clone()).await?;
+                let found = match client.ok("a znode", Request::GetData(reading(path))).await? {
+                    Response::GetData(found) => found,
+                    other => return Err(wrong("a znode", &other, data)),
+                };
+                // The other scripts change the root's children.
+                let stat = if path == "/" {
+                    Stat { cversion: 0, num_children: 0, pzxid: 0, ..found.stat }
+                } else {
+                    found.stat
+                };
+                same(
+                    "stored data and its stat",
+                    (&found.data, stat),
+                    (data, *stats.entry(path).or_insert(stat)),
+                )?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -1,0 +1,330 @@
+//! Scripts about ISRs and elections, while a follower lags and then its leader is cut off.
+
+use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::operation::Node;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;
+use highwater_wire::messages::fetch::request::ReplicaState;
+use highwater_wire::messages::{
+    DeleteRecordsRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
+};
+
+use super::records::DEBUGGING;
+use super::script::{LONG_MS, Script, needs};
+use super::topics::{PREFERRED, SET, UNCLEAN};
+use crate::workload::kafka::UNCLEAN_INTERVAL;
+use crate::workload::kafka::readers::FROM_FOLLOWERS;
+use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
+
+/// A timeout that ends before a lagging follower leaves the ISR, and one that may end afterwards.
+const SHORT_MS: i32 = 100;
+const PAST_LAG_MS: i32 = 2200;
+
+impl Script {
+    /// Creates the script's topic, with the record `k` on all replicas.
+    pub(super) async fn create_in_sync(&mut self, nodes: &[Node], min_isr: &str) -> Step {
+        self.create_replicas(nodes, &[(MIN_ISR, min_isr)]).await?;
+        self.append(self.produce_one("k"), 0).await?;
+        self.await_isr(nodes).await
+    }
+
+    /// The partition's leader and its eligible leader replicas.
+    async fn candidates(&mut self) -> Step<(Option<Node>, Vec<Node>)> {
+        let topics = vec![TopicRequest { name: self.name.clone() }];
+        let all = self.ok("a topic", DescribeTopicPartitionsRequest { topics, ..Default::default() }).await?;
+        let it = all.topics.into_iter().flat_map(|it| it.partitions).next().unwrap_or_default();
+        let eligible = it.eligible_leader_replicas.into_iter().flatten();
+        Ok((self.client.node_of(it.leader_id), sorted(eligible.filter_map(|id| self.client.node_of(id)))))
+    }
+
+    /// A replica's end, with its uncommitted records.
+    async fn log_end(&mut self, node: Node) -> Step<i64> {
+        let request = ListOffsetsRequest { replica_id: DEBUGGING, ..self.look_up(LATEST, -1) };
+        self.node = Some(node);
+        Ok(self.ok("any replica", request).await?.offset)
+    }
+
+    async fn append_uncommitted(&mut self, key: &str, offset: i64) -> Step {
+        self.append(ProduceRequest { acks: 1, ..self.produce_one(key) }, offset).await
+    }
+
+    /// Waits until the partition has lost its leader, which must have no successor.
+    async fn await_offline(&mut self) -> Step {
+        self.await_stage(Stage::Isolated).await?;
+        self.await_takeover().await?;
+        same("the leader among replicas that lack committed records", self.candidates().await?.0, None)
+    }
+}
+
+/// Nothing makes a live replica lead that is out of the ISR, nor removes the only one in it.
+pub(super) async fn lagging_replica(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[isolated, lagging], "1").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.append(s.produce_one("b"), 2).await?;
+    s.await_isr(&[isolated]).await?;
+    let deletion = DeleteRecordsRequest { timeout_ms: SHORT_MS, ..s.delete_records(1) };
+    s.gets("a follower that lags", deletion, ErrorCode::REQUEST_TIMED_OUT).await?;
+    s.ok("a replica that lags", s.reassign(Some(&[s.id_of(lagging)]))).await?;
+    s.gets("a replica that lags", s.elect(PREFERRED, 0), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE).await?;
+    same("the number of moves", s.reassignments().await?.len(), 1)?;
+    s.await_offline().await?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.await_isr(&[lagging]).await?;
+    s.append(s.produce_one("c"), 3).await?;
+    same("the records after the move", s.keys_from(1, 1 << 20, false).await?.as_str(), "a b c")
+}
+
+/// The successor is in sync, although a replica that lags comes first.
+pub(super) async fn clean_election(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[isolated, lagging, spare], "2").await?;
+    s.ok("unclean elections", s.alter(SET, UNCLEAN_ELECTION, "true")).await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.append(s.produce_one("b"), 2).await?;
+    s.await_isr(&[isolated, spare]).await?;
+    same("the leader and the eligible replicas", s.candidates().await?, (Some(isolated), vec![]))?;
+
+    s.await_stage(Stage::Isolated).await?;
+    s.await_takeover().await?;
+    same("the successor", s.candidates().await?.0, Some(spare))?;
+    s.append(s.produce_one("c"), 3).await?;
+    eventually!(s, "the eligible replicas at the minimum", s.candidates().await?.1, vec![]);
+    same("the records at the successor", s.keys(false).await?.as_str(), "k a b c")
+}
+
+/// Leaves the leader alone in an ISR that is too small, with the uncommitted records `a` and `b`.
+async fn fall_below_minimum(s: &mut Script) -> Step<Roles> {
+    needs(s.client.shared.support().eligible_leaders, "eligible leader replicas")?;
+    let roles = s.attempt.roles()?;
+    s.create_in_sync(&[roles.isolated, roles.lagging], "2").await?;
+    s.await_stage(Stage::Lagging).await?;
+    s.append_uncommitted("a", 1).await?;
+    s.await_isr(&[roles.isolated]).await?;
+    s.append_uncommitted("b", 2).await?;
+    eventually!(s, "the eligible replicas", s.candidates().await?.1, vec![roles.lagging]);
+    same("the end below the minimum", s.offset(LATEST).await?, 1)?;
+    Ok(roles)
+}
+
+/// A replica that left an ISR below its minimum has all committed records, and takes over (KIP-966).
+pub(super) async fn eligible_replica(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, .. } = fall_below_minimum(s).await?;
+    s.await_stage(Stage::Isolated).await?;
+    s.await_takeover().await?;
+    same("the leader and the eligible replicas", s.candidates().await?, (Some(lagging), vec![isolated]))?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    eventually!(s, "the eligible replicas of a full ISR", s.candidates().await?.1, vec![]);
+    s.ok("a full ISR", s.produce_one("c")).await?;
+    // The follower's last fetch may have got one more batch.
+    same("the records that were kept", s.keys(false).await?.replace(" a", "").as_str(), "k c")
+}
+
+/// A lower minimum commits records that the eligible replica lacks. Then only an unclean election helps.
+pub(super) async fn lowered_minimum(s: &mut Script) -> Step {
+    let Roles { lagging, .. } = fall_below_minimum(s).await?;
+    s.ok("a lower minimum", s.alter(SET, MIN_ISR, "1")).await?;
+    s.append(s.produce_one("c"), 3).await?;
+    s.await_offline().await?;
+    s.ok("a live replica", s.elect(UNCLEAN, 0)).await?;
+    follow_unclean_leader(s, lagging).await
+}
+
+/// Unclean elections are enabled for a partition that is offline already, in a request that changes another topic too.
+pub(super) async fn enabled_election(s: &mut Script) -> Step {
+    s.needs_setting(UNCLEAN_INTERVAL)?;
+    let (Roles { isolated, lagging, spare }, mut other) = (s.attempt.roles()?, s.other("other"));
+    s.create_in_sync(&[isolated, lagging], "1").await?;
+    other.create_replicas(&[spare], &[]).await?;
+    s.await_stage(Stage::Lagging).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.append(s.produce_one("b"), 2).await?;
+    s.await_offline().await?;
+    let mut request = s.alter(SET, UNCLEAN_ELECTION, "true");
+    request.resources.extend(other.alter(SET, "flush.ms", "10").resources);
+    s.ok("unclean elections", request).await?;
+    follow_unclean_leader(s, lagging).await
+}
+
+async fn follow_unclean_leader(s: &mut Script, leader: Node) -> Step {
+    eventually!(s, "the leader and the eligible replicas", s.candidates().await?, (Some(leader), vec![]));
+    s.ok("an unclean leader", s.produce_one("new")).await?;
+    s.await_stage(Stage::Rejoined).await?;
+    s.ok("the former leader", s.produce_one("last")).await?;
+    same("the records that were kept", s.keys(false).await?.replace(" a", "").as_str(), "k new last")
+}
+
+/// A write that waits for a follower ends at its own timeout, and not with an error that denies its append.
+pub(super) async fn produce_timeouts(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[spare, lagging], "2").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    let [short, long] =
+        [SHORT_MS, PAST_LAG_MS].map(|timeout_ms| ProduceRequest { timeout_ms, ..s.produce_one("a") });
+    let (mut first, mut second) = (s.fork(), s.fork());
+    // Fetches that wait in turn are a clock that is as slow as the broker.
+    let clock = async {
+        for _ in 0..8 {
+            s.ok("no records", FetchRequest { max_wait_ms: SHORT_MS, ..s.fetch(1) }).await?;
+        }
+        same("whether a write ends at its timeout", false, true).map(|()| None)
+    };
+    let timed = async {
+        tokio::select! {
+            biased;
+            result = first.once(spare, short, LONG_MS) => result,
+            result = clock => result,
+        }
+    };
+    let codes = <[_; 2]>::from(tokio::try_join!(timed, second.once(spare, long, LONG_MS))?);
+    let count = |code| codes.iter().flatten().filter(|it| it.0 == code).count() as i64;
+    same("the writes that one replica of two confirms", count(ErrorCode::NONE), 0)?;
+    same(
+        "the end without the refused writes",
+        s.log_end(spare).await?,
+        3 - count(ErrorCode::NOT_ENOUGH_REPLICAS),
+    )
+}
+
+/// A write waits for a follower while its leader begins a new epoch.
+pub(super) async fn bumped_epoch(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[spare, lagging, isolated], "1").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    let (mut producer, request) = (s.fork(), s.produce_one("a"));
+    tokio::try_join!(producer.once(spare, request, LONG_MS), async {
+        eventually!(s, "the leader's end", s.log_end(spare).await?, 2);
+        s.ok("fewer replicas", s.reassign(Some(&[spare, lagging].map(|node| s.id_of(node))))).await?;
+        s.attempt.note_wait("the response to a write from the leader's last epoch".to_owned())
+    })?;
+    s.append(s.produce_one("b"), 2).await
+}
+
+/// A leader hands over while requests wait. Its successor gives no end before it has committed all that it has (KIP-207).
+pub(super) async fn handover(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[isolated, spare, lagging], "1").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    let (mut producer, mut consumer, write) = (s.fork(), s.fork(), s.produce_one("a"));
+    let read = FetchRequest { max_wait_ms: LONG_MS, min_bytes: 1 << 20, ..s.fetch(1) };
+    consumer.version = Some(FROM_FOLLOWERS - 1);
+    let hand_over = async {
+        eventually!(s, "a follower's end", s.log_end(spare).await?, 2);
+        s.move_to(&[spare, isolated, lagging]).await?;
+        same("the end at a new leader", s.offset(LATEST).await?, 2)?;
+        s.attempt.note_wait("the responses of a former leader".to_owned())
+    };
+    let (_, read, ()) = tokio::try_join!(
+        producer.once(isolated, write, LONG_MS),
+        consumer.once(isolated, read, LONG_MS),
+        hand_over
+    )?;
+    same("a fetch from a former leader", read.map(|it| it.0), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+}
+
+/// A write waits at a leader until that learns of its successor.
+pub(super) async fn deposed_leader(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[isolated, spare], "1").await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    let (mut producer, request) = (s.fork(), s.produce_one("lost"));
+    let (response, ()) = tokio::try_join!(producer.once(isolated, request, LONG_MS), async {
+        s.await_takeover().await?;
+        s.append(s.produce_one("a"), 1).await?;
+        s.await_stage(Stage::Rejoined).await?;
+        s.attempt.note_wait("the response of a deposed leader".to_owned())
+    })?;
+    same("whether a lost write is confirmed", response.is_some_and(|it| it.0 == ErrorCode::NONE), false)?;
+    s.append(s.produce_one("b"), 2).await?;
+    same("the records after the election", s.keys(false).await?.as_str(), "k a b")
+}
+
+/// A move waits for each new replica.
+pub(super) async fn partial_move(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[spare], "1").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    s.ok("two new replicas", s.reassign(Some(&[lagging, isolated].map(|node| s.id_of(node))))).await?;
+    s.await_isr(&[spare, isolated]).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    same("the number of moves", s.reassignments().await?.len(), 1)?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    eventually!(s, "the moves", s.reassignments().await?, Vec::new());
+    s.append(s.produce_one("b"), 2).await?;
+    s.node = Some(spare);
+    s.gets("a former replica", s.fetch(0), ErrorCode::NOT_LEADER_OR_FOLLOWER).await?;
+    same("the records after the move", s.keys(false).await?.as_str(), "k a b")
+}
+
+/// A topic is deleted while a write, a fetch and a deletion of records wait. Each must get its response.
+pub(super) async fn deleted_while_waiting(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[spare, lagging], "1").await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    let read = FetchRequest { max_wait_ms: LONG_MS, min_bytes: 1 << 20, ..s.fetch(1) };
+    let deletion = DeleteRecordsRequest { timeout_ms: PAST_LAG_MS, ..s.delete_records(1) };
+    let ([mut producer, mut consumer, mut admin], write) = ([(); 3].map(|()| s.fork()), s.produce_one("a"));
+    let (_, _, deleted, ()) = tokio::try_join!(
+        producer.once(spare, write, LONG_MS),
+        consumer.once(spare, read, LONG_MS),
+        admin.once(spare, deletion, LONG_MS),
+        async {
+            sleep_ms(200).await;
+            s.ok("a topic", s.delete_topic()).await?;
+            s.attempt.note_wait("the responses for a deleted topic".to_owned())
+        }
+    )?;
+    same("whether one replica confirms a deletion", deleted.is_some_and(|it| it.0 == ErrorCode::NONE), false)
+}
+
+/// The script sends the fetches that a lagging follower might send, and that do not show it to have the leader's last record.
+pub(super) async fn uncounted_fetches(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[lagging, spare], "2").await?;
+    s.move_to(&[spare, lagging]).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    let epoch = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    let (earlier, later) = (epoch.saturating_sub(1), epoch.saturating_add(1));
+
+    s.await_stage(Stage::Lagging).await?;
+    s.append_uncommitted("b", 2).await?;
+    // The sender and its broker epoch, the offset, and the epochs of the leader and of the last record.
+    let fetches = [
+        ("a log that diverges", (lagging, -1), 3, (epoch, earlier)),
+        ("a longer log", (lagging, -1), 4, (epoch, epoch)),
+        ("an offset out of range", (lagging, -1), 4, (epoch, -1)),
+        ("an earlier leader epoch", (lagging, -1), 3, (earlier, epoch)),
+        ("a later leader epoch", (lagging, -1), 3, (later, epoch)),
+        ("an earlier broker epoch", (lagging, 0), 3, (epoch, epoch)),
+        ("a broker without a replica", (isolated, -1), 3, (epoch, epoch)),
+        ("a log below the high watermark", (lagging, -1), 1, (epoch, earlier)),
+    ];
+    for _ in 0..2 {
+        for (step, (node, replica_epoch), offset, epochs) in fetches {
+            let replica_state = ReplicaState { replica_id: s.id_of(node), replica_epoch };
+            let mut request = FetchRequest { replica_state, ..s.fetch(offset) };
+            let it = &mut request.topics[0].partitions[0];
+            (it.current_leader_epoch, it.last_fetched_epoch) = epochs;
+            s.once(spare, request, LONG_MS).await?;
+            same(&format!("the end after a fetch with {step}"), s.offset(LATEST).await?, 2)?;
+        }
+        s.await_isr(&[spare]).await?;
+    }
+    sleep_ms(200).await;
+    let isr = s.ok("a topic", s.metadata()).await?.partitions.pop().map(|it| it.isr_nodes);
+    same("the ISR after fetches that do not count", isr, Some(vec![s.id_of(spare)]))
+}

@@ -1,0 +1,108 @@
+//! Scripts about reassignments that are throttled, cancelled, or missed by a broker.
+
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
+use highwater_wire::messages::{DescribeLogDirsRequest, ProduceRequest};
+
+use super::script::Script;
+use super::topics::PREFERRED;
+use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
+
+/// Kafka forgets after ten seconds what it has sent.
+const QUOTA_WINDOW_MS: u64 = 9000;
+
+pub(super) async fn leader_throttle(s: &mut Script) -> Step {
+    throttled_move(s, "leader").await
+}
+
+pub(super) async fn follower_throttle(s: &mut Script) -> Step {
+    throttled_move(s, "follower").await
+}
+
+/// A throttle spares the ISR, and holds a new replica back until its rate is deleted.
+async fn throttled_move(s: &mut Script, side: &str) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let nodes = [spare, isolated, lagging];
+    let ids = nodes.map(|node| s.id_of(node));
+    let [rate, replicas] = ["rate", "replicas"].map(|key| format!("{side}.replication.throttled.{key}"));
+    let list = ids.map(|id| format!("0:{id}")).join(",");
+    for node in nodes {
+        s.set_on_brokers(Some(node), &rate, Some("1")).await?;
+    }
+    let throttled = async {
+        s.create_segmented_on(Some(&nodes[..2]), &[(MIN_ISR, "2"), (&replicas, &list)]).await?;
+        for offset in 0..10 {
+            s.append(s.produce_one("k"), offset).await?;
+        }
+        s.attempt.set_deadline(QUOTA_WINDOW_MS);
+        s.ok("a third replica", s.reassign(Some(&ids))).await?;
+        sleep_ms(1000).await;
+        same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)
+    }
+    .await;
+    s.attempt.end_deadline();
+    for node in nodes {
+        s.set_on_brokers(Some(node), &rate, None).await?;
+    }
+    throttled?;
+    s.await_isr(&nodes).await
+}
+
+/// A cancellation removes a new replica that leads already.
+pub(super) async fn cancelled_move(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[spare], "2").await?;
+    s.await_stage(Stage::Lagging).await?;
+    s.ok("two new replicas", s.reassign(Some(&[isolated, lagging].map(|node| s.id_of(node))))).await?;
+    s.await_isr(&[spare, isolated]).await?;
+    s.until("a new replica", s.elect(PREFERRED, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
+    s.await_isr(&[isolated, spare]).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.ok("a move", s.reassign(None)).await?;
+    s.await_isr(&[spare]).await?;
+    s.append(s.produce_one("b"), 2).await?;
+    same("the records after a cancelled move", s.keys(false).await?.as_str(), "k a b")
+}
+
+/// A move to fewer replicas waits until all of them are in sync, also under another controller.
+pub(super) async fn shrinking_move(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    s.create_in_sync(&[spare, isolated, lagging], "1").await?;
+    s.await_stage(Stage::Lagging).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.ok("fewer replicas", s.reassign(Some(&[spare, lagging].map(|node| s.id_of(node))))).await?;
+    same("the number of moves", s.reassignments().await?.len(), 1)?;
+    s.await_stage(Stage::Rejoined).await?;
+    s.await_isr(&[spare, lagging]).await?;
+    let topics = Some(vec![DescribableLogDirTopic { topic: s.name.clone(), partitions: vec![0] }]);
+    eventually!(
+        s,
+        "the logs of a replica that was removed while it was cut off",
+        {
+            s.node = Some(isolated);
+            let all = s.ok("a partition", DescribeLogDirsRequest { topics: topics.clone() }).await?.results;
+            all.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions).count()
+        },
+        0
+    );
+    Ok(())
+}
+
+/// A leader with an uncommitted record is removed and added again while it is cut off.
+pub(super) async fn returned_replica(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[isolated, spare], "1").await?;
+    s.await_stage(Stage::Isolated).await?;
+    s.once(isolated, ProduceRequest { acks: 1, ..s.produce_one("lost") }, 300).await?;
+    s.await_takeover().await?;
+    s.ok("one replica", s.reassign(Some(&[s.id_of(spare)]))).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    s.ok("a former replica", s.reassign(Some(&[isolated, spare].map(|node| s.id_of(node))))).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.move_to(&[isolated, spare]).await?;
+        eventually!(s, "the records of a replica that has returned", s.keys(false).await?, "k a".to_owned());
+    }
+    Ok(())
+}

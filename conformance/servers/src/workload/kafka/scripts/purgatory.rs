@@ -1,0 +1,131 @@
+//! Scripts about requests that wait, most of them for several partitions.
+
+use highwater_conformance_history::kafka::LATEST;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::{DeleteRecordsRequest, FetchRequest, ProduceRequest};
+
+use super::records::{BY_NAME, batch_counts, batch_of};
+use super::script::{LONG_MS, Script};
+use super::transactions::Producer;
+use crate::workload::kafka::read_committed::whole_batches;
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
+
+/// Time for a request to begin its wait, or to end it too early.
+const PAUSE_MS: u64 = 80;
+
+/// A fetch that only `min_bytes` or an error ends, with an offset for each partition.
+fn waiting(s: &Script, offsets: &[i64], min_bytes: i32) -> FetchRequest {
+    let mut request = FetchRequest { max_wait_ms: LONG_MS, min_bytes, ..s.fetch(0) };
+    let all = &mut request.topics[0].partitions;
+    all.resize(offsets.len(), all[0].clone());
+    for (one, (index, offset)) in all.iter_mut().zip((0..).zip(offsets)) {
+        (one.partition, one.fetch_offset) = (index, *offset);
+    }
+    request
+}
+
+/// `min_bytes` and `max_bytes` count each byte of each partition once.
+pub(super) async fn summed_fetch(s: &mut Script) -> Step {
+    let mut topic = s.assigned_topic(vec![s.broker_ids()[..1].to_vec(); 2]);
+    // A new segment would end the wait.
+    topic.configs = s.topic(1, 1, &[("segment.ms", "864000000")]).configs;
+    s.create_as(topic).await?;
+    for index in [0, 1] {
+        s.partition.index = index;
+        s.append(s.produce_one("k"), 0).await?;
+    }
+    let (size, mut consumer) = (batch_of("k", &[0]).len() as i32, s.fork());
+    // The offsets, the batches that the first partition may return, the writes, and the batches in the response.
+    let cases =
+        [([0, 1], 9, &[1, 1, 1][..], [1, 3]), ([1, 4], 9, &[0, 1, 0], [2, 1]), ([0, 5], 1, &[0, 1], [1, 1])];
+    for (offsets, limit, writes, [first, second]) in cases {
+        let mut request = waiting(s, &offsets, (first + second) as i32 * size);
+        request.topics[0].partitions[0].partition_max_bytes = limit * size;
+        let (found, ()) = tokio::try_join!(consumer.ok("min_bytes", request), async {
+            for index in writes {
+                sleep_ms(PAUSE_MS).await;
+                s.partition.index = *index;
+                s.ok("a batch", s.produce_one("k")).await?;
+            }
+            s.attempt.note_wait("a fetch whose partitions have min_bytes together".to_owned())
+        })?;
+        same("the batches that reach min_bytes", sorted(batch_counts(found)), vec![(0, first), (1, second)])?;
+    }
+    for (offset, max_bytes, count) in [(3, 3 * size, 3), (3, 2 * size - 1, 1), (4, 1, 1)] {
+        let found = s.ok("max_bytes", FetchRequest { max_bytes, ..waiting(s, &[offset, 0], 1) }).await?;
+        same(
+            "the batches of two partitions",
+            batch_counts(found).iter().map(|it| it.1).sum::<usize>(),
+            count,
+        )?;
+    }
+    for offsets in [[9, 6], [4, 9]] {
+        s.gets("one wrong offset of two", waiting(s, &offsets, 1), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
+    }
+    let mut request = waiting(s, &[4, 9], 1);
+    request.topics[0].partitions[1].last_fetched_epoch =
+        s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    s.ok("one diverging log of two", request).await.map(drop)
+}
+
+/// A `read_committed` fetch waits through the writes of a transaction, until its marker.
+pub(super) async fn stable_fetch(s: &mut Script) -> Step {
+    let mut producer = Producer::newest(s).await?;
+    s.create(&[]).await?;
+    for (min_bytes, is_commit) in [(1, true), (500, false)] {
+        let first = producer.write(s, "a").await?;
+        let (mut consumer, request) =
+            (s.fork(), FetchRequest { isolation_level: 1, ..waiting(s, &[first], min_bytes) });
+        let (found, ()) = tokio::try_join!(consumer.read("an open transaction", request), async {
+            sleep_ms(PAUSE_MS).await;
+            producer.write(s, "b").await?;
+            producer.end(s, is_commit).await?;
+            s.attempt.note_wait("a fetch that waits for a marker".to_owned())
+        })?;
+        same(
+            "whether a wait ends with records, and its aborted transactions",
+            (whole_batches(&found).next().is_some(), found.aborted_transactions.iter().flatten().count()),
+            (true, usize::from(!is_commit)),
+        )?;
+    }
+    let mut request = FetchRequest { isolation_level: 1, ..waiting(s, &[0, 0], 1) };
+    request.topics[0].partitions.reverse();
+    eventually!(
+        s,
+        "the aborted transactions of a partition and of an unknown one",
+        {
+            let all = s.whole("two partitions", request.clone()).await?.responses;
+            let all = all.iter().flat_map(|it| &it.partitions);
+            sorted(all.map(|it| (it.partition_index, it.aborted_transactions.iter().flatten().count())))
+        },
+        vec![(0, 1), (1, 0)]
+    );
+    Ok(())
+}
+
+/// In one request, the partitions whose follower lags fail, and one without followers succeeds.
+pub(super) async fn partial_timeout(s: &mut Script) -> Step {
+    let (Roles { lagging, spare, .. }, mut single) = (s.attempt.roles()?, s.other("single"));
+    s.create_in_sync(&[spare, lagging], "2").await?;
+    let mut second = s.other("second");
+    second.create_in_sync(&[spare, lagging], "2").await?;
+    single.create_in_sync(&[spare], "1").await?;
+    s.await_stage(Stage::Lagging).await?;
+    let expected = vec![(s.name.clone(), false), (second.name.clone(), false), (single.name.clone(), true)];
+    for place in [0, 2] {
+        let mut write = ProduceRequest { timeout_ms: 200, ..s.produce_one("a") };
+        write.topic_data.extend(second.produce_one("a").topic_data);
+        write.topic_data.insert(place, single.produce_one("a").topic_data.remove(0));
+        s.version = Some(BY_NAME);
+        let all = s.whole("three topics", write).await?.responses.into_iter();
+        let found = all.map(|it| (it.name, it.partition_responses.iter().any(|it| it.error_code == 0)));
+        same("the confirmed writes", &sorted(found), &expected)?;
+        let mut deletion = DeleteRecordsRequest { timeout_ms: 200, ..s.delete_records(1) };
+        deletion.topics.extend(second.delete_records(1).topics);
+        deletion.topics.insert(place, single.delete_records(0).topics.remove(0));
+        let all = s.whole("three topics", deletion).await?.topics.into_iter();
+        let found = all.map(|it| (it.name, it.partitions.iter().any(|it| it.error_code == 0)));
+        same("the confirmed deletions", &sorted(found), &expected)?;
+    }
+    Ok(())
+}

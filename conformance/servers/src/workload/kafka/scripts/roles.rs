@@ -1,0 +1,81 @@
+//! Puts a script's partitions and coordinators on the nodes that will lag or be cut off.
+
+use highwater_conformance_history::operation::Node;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::FindCoordinatorRequest;
+
+use super::script::Script;
+use super::topics::PREFERRED;
+use crate::workload::kafka::view;
+use crate::workload::scripts::{End, Step, eventually};
+
+/// How many names are tried for one with a given coordinator.
+const NAMES_MAX: usize = 30;
+
+impl Script {
+    /// A node's id in Kafka's protocol.
+    pub(super) fn id_of(&self, node: Node) -> i32 {
+        self.client.shared.context.ids[&node]
+    }
+
+    /// Creates the script's topic, with one partition on these nodes. The first leads.
+    pub(super) async fn create_replicas(&mut self, nodes: &[Node], config: &[(&str, &str)]) -> Step {
+        let mut topic = self.assigned_topic(vec![nodes.iter().map(|node| self.id_of(*node)).collect()]);
+        topic.configs = self.topic(1, 1, &[config, &[("segment.ms", "864000000")]].concat()).configs;
+        self.create_as(topic).await
+    }
+
+    /// Waits until the others have fenced the node that is cut off. Until then, requests may still go to it.
+    pub(super) async fn await_takeover(&mut self) -> Step {
+        let isolated = self.attempt.roles()?.isolated;
+        for node in self.client.shared.context.nodes().into_iter().filter(|node| *node != isolated) {
+            eventually!(
+                self,
+                "whether a broker that is cut off is listed",
+                {
+                    self.node = Some(node);
+                    let all = self.whole("the brokers", self.metadata()).await?.brokers;
+                    all.iter().any(|it| it.node_id == self.id_of(isolated))
+                },
+                false
+            );
+        }
+        view::refresh(&self.client.shared).await;
+        Ok(())
+    }
+
+    /// Moves the partition to these nodes, and lets the first lead.
+    pub(super) async fn move_to(&mut self, nodes: &[Node]) -> Step {
+        let ids: Vec<i32> = nodes.iter().map(|node| self.id_of(*node)).collect();
+        self.ok("other replicas", self.reassign(Some(&ids))).await?;
+        eventually!(self, "the moves", self.reassignments().await?, Vec::new());
+        eventually!(
+            self,
+            "the preferred leader",
+            {
+                let request = self.elect(PREFERRED, self.partition.index);
+                self.until("a preferred leader", request, ErrorCode::ELECTION_NOT_NEEDED).await?;
+                self.partition.leader(&self.client).map(|(node, _)| node)
+            },
+            nodes.first().copied()
+        );
+        Ok(())
+    }
+
+    /// Takes a name whose group or transactional id has this node as its coordinator.
+    pub(super) async fn take_name_at(&mut self, node: Node, key_type: i8) -> Step {
+        for number in 0..NAMES_MAX {
+            let name = self.other(&number.to_string()).name;
+            let request = FindCoordinatorRequest {
+                key_type,
+                coordinator_keys: vec![name.clone()],
+                ..Default::default()
+            };
+            if self.ok("a name", request).await?.node_id == self.id_of(node) {
+                self.name = name;
+                return Ok(());
+            }
+        }
+        Err(End::NotDrawn("a coordinator on the node that a script needs"))
+    }
+}

@@ -1,0 +1,184 @@
+//! Runs scripts once, and injects the next fault whenever all of them wait for one.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::targets::Capability;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::attempt::{Progress, Roles};
+use super::{Attempt, End, Pending, Scripted, Stage};
+use crate::workload::recorder::lock;
+use crate::workload::schedule::{MAIN_ROLE, MATCH, rule_for};
+use crate::workload::{Nemesis, RECOVERS, Stop};
+
+/// How long scripts may go on after an unplanned election. What they wait for may never come.
+const AFTER_ELECTION: Duration = Duration::from_secs(10);
+
+struct Stages<'a, 'n, W: Scripted> {
+    workload: &'a W,
+    nemesis: &'a mut Nemesis<'n, W::Op>,
+    all: &'a [Pending<W::Script>],
+    stage: watch::Sender<Stage>,
+    has_had_election: bool,
+}
+
+pub(super) async fn play<W: Scripted>(
+    workload: &W,
+    nemesis: &mut Nemesis<'_, W::Op>,
+    all: &mut [Pending<W::Script>],
+    number: usize,
+) -> Result<(), Stop> {
+    all.iter_mut().for_each(|one| one.progress = Arc::default());
+    let stage = watch::Sender::new(Stage::Healthy);
+    let mut stages = Stages { workload, nemesis, all, stage, has_had_election: false };
+    stages.restore_leaders().await?;
+    let (context, roles, lost) = (workload.context(), stages.roles(), Arc::new(OnceLock::new()));
+    let mut tasks = Vec::new();
+    for one in stages.all {
+        let name = format!("{}script-{}-{number}", context.prefix, one.name);
+        let attempt = Attempt {
+            progress: Arc::clone(&one.progress),
+            stage: stages.stage.subscribe(),
+            lost: Arc::clone(&lost),
+            roles,
+            messages: stages.nemesis.messages(),
+            slowdown: context.slowdown,
+        };
+        let (mut script, body) = (workload.script(&name, attempt.clone()), one.body);
+        tasks.push(context.statuses.spawn(&name, async move { attempt.finish(body(&mut script).await) }));
+    }
+    stages.enter(Stage::Healthy, None).await?;
+    if let Some(roles) = roles {
+        stages.stall(roles.lagging).await?;
+        stages.isolate(roles.isolated).await?;
+    }
+    stages.lose_node(&lost).await?;
+    stages.restart().await?;
+    tasks.iter().for_each(tokio::task::AbortHandle::abort);
+    Ok(())
+}
+
+impl<W: Scripted> Stages<'_, '_, W> {
+    fn main_leader(&self) -> Node {
+        let leaders = self.workload.leaders();
+        leaders.get(MAIN_ROLE).or(leaders.values().next()).copied().unwrap_or(self.nemesis.all()[0])
+    }
+
+    fn roles(&self) -> Option<Roles> {
+        let isolated = self.main_leader();
+        let &[spare, .., lagging] = &self.nemesis.others(isolated)[..] else { return None };
+        (self.workload.context().voters >= 3).then_some(Roles { isolated, lagging, spare })
+    }
+
+    async fn restore_leaders(&mut self) -> Result<(), Stop> {
+        self.workload.await_health(self.nemesis).await?;
+        self.workload.move_leaders().await;
+        self.workload.await_health(self.nemesis).await
+    }
+
+    /// Whether a script waits for this stage or an earlier one.
+    fn is_awaited(&self, stage: Stage) -> bool {
+        self.all.iter().any(|one| lock(&one.progress).is_within(stage))
+    }
+
+    fn leave_out(&self, stage: Stage, why: &str) {
+        end_within(self.all, stage, |it| it.has_roles.then(|| End::Unsupported(why.to_owned())));
+    }
+
+    async fn stall(&mut self, follower: Node) -> Result<(), Stop> {
+        if !self.is_awaited(Stage::Lagging) {
+            return Ok(());
+        }
+        self.workload.await_health(self.nemesis).await?;
+        self.nemesis.add_rule(&rule_for(W::UNHEARD_FOLLOWER, follower, follower))?;
+        if self.nemesis.await_match(MATCH).await.is_none() {
+            self.leave_out(Stage::Lagging, "no proxy saw a follower replicate");
+        }
+        self.enter(Stage::Lagging, None).await
+    }
+
+    async fn isolate(&mut self, node: Node) -> Result<(), Stop> {
+        if self.is_awaited(Stage::Restarted) && self.nemesis.can(Capability::Links) {
+            self.nemesis.isolate(&[node])?;
+        }
+        self.nemesis.release();
+        // The first cut may show that connections bypass it.
+        if !self.nemesis.can(Capability::Links) {
+            self.leave_out(Stage::Rejoined, "links cannot be cut");
+        }
+        self.enter(Stage::Isolated, Some(node)).await?;
+        let crashes = self.workload.context().has_crashes && self.nemesis.can(Capability::Processes);
+        if crashes && self.is_awaited(Stage::Restarted) {
+            self.nemesis.kill(&[node])?;
+        }
+        self.nemesis.repair()?;
+        self.restore_leaders().await?;
+        self.enter(Stage::Rejoined, None).await
+    }
+
+    async fn lose_node(&mut self, lost: &OnceLock<Node>) -> Result<(), Stop> {
+        let can_lose = self.nemesis.can(Capability::Processes) && self.workload.context().voters >= 3;
+        if can_lose && self.is_awaited(Stage::Restarted) {
+            self.workload.await_health(self.nemesis).await?;
+            let node = *lost.get_or_init(|| self.nemesis.others(self.main_leader())[0]);
+            self.nemesis.kill(&[node])?;
+        }
+        self.enter(Stage::NodeLost, lost.get().copied()).await
+    }
+
+    async fn restart(&mut self) -> Result<(), Stop> {
+        let (nodes, context) = (self.nemesis.all(), self.workload.context());
+        if !self.nemesis.can(Capability::Processes) {
+            context.statuses.leave_out("the restart during the scripts (nodes cannot be killed)".to_owned());
+        } else if self.is_awaited(Stage::Restarted) {
+            match context.has_crashes || nodes.len() > 3 {
+                true => self.nemesis.kill(&nodes)?,
+                false => {
+                    for node in nodes {
+                        self.nemesis.repair()?;
+                        self.workload.await_health(self.nemesis).await?;
+                        self.nemesis.stop(node).await?;
+                    }
+                }
+            }
+        }
+        self.nemesis.repair()?;
+        self.workload.await_health(self.nemesis).await?;
+        self.enter(Stage::Restarted, None).await
+    }
+
+    /// Waits until no script has more to do in this stage. Only the node that is `away` should lose a leadership.
+    async fn enter(&mut self, stage: Stage, away: Option<Node>) -> Result<(), Stop> {
+        self.stage.send_replace(stage);
+        let (workload, all, began) = (self.workload, self.all, Instant::now());
+        let (has_had_election, mut leaders) = (&mut self.has_had_election, workload.leaders());
+        leaders.retain(|role, node| Some(*node) != away && role != MAIN_ROLE && stage <= Stage::Rejoined);
+        let are_done = async || {
+            let now = workload.leaders();
+            *has_had_election |= leaders.iter().any(|(role, node)| now.get(role) != Some(node));
+            if *has_had_election {
+                all.iter().for_each(|one| lock(&one.progress).note_election());
+                if began.elapsed() > AFTER_ELECTION * workload.context().slowdown {
+                    end_within(all, stage, |progress| progress.has_roles.then(|| progress.given_up()));
+                }
+            }
+            let busy = all.iter().find(|one| lock(&one.progress).is_within(stage));
+            busy.map_or(Ok(()), |one| Err(format!("{}: {}", one.name, lock(&one.progress).waits_for)))
+        };
+        match self.nemesis.require_within(W::PATIENCE, RECOVERS, "the scripts", are_done).await {
+            Err(Stop::Violated(RECOVERS, _)) => end_within(all, stage, |_| Some(End::Stalled)),
+            result => result?,
+        }
+        Ok(())
+    }
+}
+
+/// Ends the scripts that are in this stage or wait for it, if `why` has a reason.
+fn end_within<S>(all: &[Pending<S>], stage: Stage, why: impl Fn(&Progress) -> Option<End>) {
+    for mut progress in all.iter().map(|one| lock(&one.progress)).filter(|it| it.is_within(stage)) {
+        progress.end = why(&progress).map(Err);
+    }
+}

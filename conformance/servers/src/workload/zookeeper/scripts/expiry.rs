@@ -1,0 +1,138 @@
+//! Scripts about when sessions expire. Their clock is another session's expiry, which a slow server delays too.
+
+use highwater_conformance_history::operation::Node;
+use highwater_jute::connect::ConnectRequest;
+use highwater_jute::{CreateMode, Request};
+
+use super::client::{Client, OK, Script, create_as, delete, exists, new_session, on, reading, set};
+use super::watches::{PERSISTENT, add};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+
+const SHORT_MS: i32 = 2000;
+
+impl Script {
+    /// A new session with an ephemeral znode of this name.
+    async fn open_owner(&mut self, node: Option<Node>, name: &str, timeout: i32) -> Step<Client> {
+        let mut client = self.connect(node, ConnectRequest { timeout, ..new_session() }).await?;
+        client.ok("an ephemeral znode", create_as(&self.path(name), CreateMode::Ephemeral)).await?;
+        Ok(client)
+    }
+
+    async fn resume(&mut self, client: &Client, timeout: i32) -> Step<Client> {
+        self.connect(Some(client.node()), ConnectRequest { timeout, ..client.resumption() }).await
+    }
+}
+
+pub(super) async fn timeouts_at_leader(s: &mut Script) -> Step {
+    timeouts(s, true).await
+}
+
+pub(super) async fn timeouts_at_learner(s: &mut Script) -> Step {
+    timeouts(s, false).await
+}
+
+/// Any request keeps a session alive, and so does resuming it, which also sets its timeout anew. Events and wrong passwords do not.
+async fn timeouts(s: &mut Script, at_leader: bool) -> Step {
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let (mut reader, node) = (s.begin().await?, s.server(at_leader).await);
+    let timeout = SHORT_MS * s.context.slowdown as i32;
+    let short = s.connect(node, ConnectRequest { timeout, ..new_session() }).await?.session.timeout;
+    if reader.session.timeout / 4 < short {
+        return Err(End::Unsupported("the bounds of session timeouts are too close".to_owned()));
+    }
+    let in_time = u64::from(short.unsigned_abs()) / 2;
+    let shortened = s.open_owner(node, "shortened", i32::MAX).await?;
+    let mut shortened = s.resume(&shortened, short).await?;
+    same("a resumed session's timeout", shortened.session.timeout, short)?;
+    shortened.ok("a watch", add(&s.root, PERSISTENT)).await?;
+    s.attempt.set_deadline(in_time);
+    let lengthened = s.open_owner(node, "lengthened", short).await?;
+    let mut lengthened = s.resume(&lengthened, i32::MAX).await?;
+    // Each of ZooKeeper's learners reports a new session once, with its first timeout.
+    let _clock = s.open_owner(node, "reported", short).await?;
+    eventually!(
+        s,
+        "a silent session's znode",
+        {
+            s.attempt.set_deadline(in_time);
+            shortened.gets("a shorter timeout", exists("/"), OK).await?;
+            lengthened.stat(&s.path("reported")).await?
+        },
+        None
+    );
+    let guessed = s.open_owner(node, "guessed", short).await?.resumption();
+
+    s.attempt.set_deadline(in_time);
+    let mut resuming = s.open_owner(node, "resuming", short).await?;
+    let mut busy = Vec::new();
+    for (name, request) in [
+        ("failing", delete(&s.path("absent"))),
+        ("syncing", Request::Sync(on("/"))),
+        ("writing", set(&s.root)),
+    ] {
+        busy.push((s.open_owner(node, name, short).await?, request));
+    }
+    let _clock = s.open_owner(node, "clock", short + short / 2).await?;
+    eventually!(
+        s,
+        "whether a silent session has expired",
+        {
+            s.attempt.set_deadline(in_time);
+            for (client, request) in &mut busy {
+                _ = client.ask("a live session", request.clone()).await?;
+            }
+            resuming = s.resume(&resuming, short).await?;
+            same("the timeout of a session that is only resumed", resuming.session.timeout, short)?;
+            s.connect(node, ConnectRequest { password: vec![1; 16], ..guessed.clone() }).await?;
+            sleep_ms(150).await;
+            reader.ok("a barrier", set(&s.root)).await?;
+            reader.stat(&s.path("clock")).await?.is_none()
+        },
+        true
+    );
+    // A stalled leader expires several sessions at once, in any order.
+    reader.ok("a barrier", set(&s.root)).await?;
+    let left = reader.list(Request::GetChildren(reading(&s.root))).await?.join(" ");
+    same("the sessions that are left", left.as_str(), "failing lengthened resuming syncing writing")
+}
+
+/// Restarts keep a silent session with its timeout and its znodes, and do not bring a closed one back.
+pub(super) async fn inherited_sessions(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::Rejoined).await?;
+    let closed = s.begin().await?;
+    s.attempt.set_deadline(closed.session.timeout.unsigned_abs().into());
+    let (closed, kept) = (closed.resumption(), s.open_owner(None, "kept", i32::MAX).await?.resumption());
+
+    s.attempt.await_stage(Stage::NodeLost).await?;
+    s.connect(None, closed.clone()).await?.ok("a session", Request::CloseSession(())).await?;
+    s.open_owner(None, "abandoned", SHORT_MS).await?;
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let mut reader = s.open(None).await?;
+    eventually!(s, "an abandoned session's znode", reader.stat(&s.path("abandoned")).await?, None);
+    for node in s.context.nodes().into_iter().map(Some) {
+        same("a closed session's timeout", s.connect(node, closed.clone()).await?.session.timeout, 0)?;
+        for password in [
+            Vec::new(),
+            kept.password.iter().copied().take(8).collect(),
+            kept.password.repeat(2),
+            vec![0; 16],
+        ] {
+            let found = s.connect(node, ConnectRequest { password, ..kept.clone() }).await?.session;
+            same(
+                "the timeout for a wrong password, and whether the right one is told",
+                (found.timeout, found.password == kept.password),
+                (0, false),
+            )?;
+        }
+        let mut owner = s.connect(node, kept.clone()).await?;
+        same("whether a silent session is resumed", owner.session.session_id == kept.session_id, true)?;
+        owner.gets("a resumed session", set(&s.path("kept")), OK).await?;
+        same("its znodes", owner.list(Request::GetEphemerals(on("/"))).await?, vec![s.path("kept")])?;
+    }
+    s.connect(None, kept).await?.ok("a session", Request::CloseSession(())).await?;
+    for node in s.context.nodes() {
+        same("a closed session's znode", s.open(Some(node)).await?.stat(&s.path("kept")).await?, None)?;
+    }
+    Ok(())
+}

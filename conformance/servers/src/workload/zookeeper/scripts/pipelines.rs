@@ -1,0 +1,126 @@
+//! Scripts about requests that arrive before earlier ones have committed.
+
+use highwater_jute::CreateMode::{Container, Ephemeral, EphemeralSequential};
+use highwater_jute::response::{OpResult, PathResponse};
+use highwater_jute::{OpCode, Request, Response};
+
+use super::client::{OK, Script, auth, check, create, create_as, delete, exists, multi, on, reading, set};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+
+/// With a read behind each, these writes exceed the default of `globalOutstandingLimit`.
+const LONG: i32 = 1100;
+
+/// One connection has more requests in flight than a server takes. They also make the servers take snapshots, with the
+/// other scripts' znodes in them, and the lost server may need one.
+pub(super) async fn long_pipeline(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::NodeLost).await?;
+    let (mut client, prefix) = (s.begin().await?, s.path(""));
+    // A slow follower would take longer than `syncLimit` over them all.
+    let count = if s.context.slowdown > 1 { LONG / 5 } else { LONG };
+    let pair = |_| [create_as(&prefix, EphemeralSequential), exists(&s.root)];
+    client.post((0..count).flat_map(pair).collect()).await?;
+    for number in 0..count {
+        let created = Response::Create(PathResponse { path: format!("{prefix}{number:010}") });
+        same("a write in a long pipeline", client.next_response().await?, Ok(created))?;
+        let is_right = matches!(client.next_response().await?, Ok(Response::Exists(it)) if it.num_children == number + 1);
+        same("whether a read shows just the writes before it", is_right, true)?;
+    }
+    for request in [Request::GetChildren(reading(&s.root)), Request::GetEphemerals(on("/"))] {
+        same("the length of a long list", client.list(request).await?.len(), count as usize)?;
+    }
+    client.ok("a session with many znodes", Request::CloseSession(())).await?;
+
+    s.attempt.await_stage(Stage::Restarted).await?;
+    for node in s.context.nodes() {
+        let found = s.open(Some(node)).await?.stat(&s.root).await?.map(|it| (it.cversion, it.num_children));
+        same("the parent's cversion and children", found, Some((2 * count, 0)))?;
+    }
+    Ok(())
+}
+
+/// A frame may arrive in pieces, an error waits for its turn, and nothing runs after a failed authentication.
+pub(super) async fn pipelined_errors(s: &mut Script) -> Step {
+    s.begin().await?;
+    for node in s.context.nodes() {
+        let (mut client, path) = (s.open(Some(node)).await?, s.path(&node.to_string()));
+        let mut bytes = client.encode(&create(&path));
+        for piece in [1, 2, 1, 5] {
+            client.post_bytes(&bytes.drain(..piece).collect::<Vec<_>>()).await?;
+            sleep_ms(5).await;
+        }
+        bytes.extend(client.encode_header(OpCode::GetData));
+        for request in [create(&path), Request::Sync(on("/")), delete(&path), exists(&path)] {
+            bytes.extend(client.encode(&request));
+        }
+        client.post_bytes(&bytes).await?;
+        for expected in [OK, "MarshallingError", "NodeExists", OK, OK, "NoNode"] {
+            same(
+                "a result in a pipeline",
+                client.next_response().await?.err().as_deref().unwrap_or(OK),
+                expected,
+            )?;
+        }
+        client.post(vec![set(&s.root), auth("unknown", "alice"), create(&path)]).await?;
+        s.attempt.note_wait("the end of a connection after AuthFailed".to_owned())?;
+        eventually!(s, "whether AuthFailed has closed the connection", client.receive().await.is_err(), true);
+        same(
+            "a znode from behind a failed authentication",
+            s.open(Some(node)).await?.stat(&path).await?,
+            None,
+        )?;
+    }
+    Ok(())
+}
+
+/// Another session's writes race with a close. They may be ordered either way, and the zxids tell which.
+pub(super) async fn closing_sessions(s: &mut Script) -> Step {
+    s.begin().await?;
+    for (round, node) in s.context.nodes().into_iter().cycle().take(12).enumerate() {
+        let (mut owner, mut other) = (s.open(Some(node)).await?, s.open(Some(node)).await?);
+        let (parent, replaced) = (s.path(&round.to_string()), s.path(&format!("replaced-{round}")));
+        let [old, written, spared, new] =
+            ["old", "written", "spared", "new"].map(|name| format!("{parent}/{name}"));
+        let own = |path: &str| create_as(path, Ephemeral);
+        owner
+            .ok("znodes", multi([create(&parent), own(&old), own(&written), own(&spared), own(&replaced)]))
+            .await?;
+
+        other.post(vec![multi([delete(&replaced), create(&replaced)])]).await?;
+        let undone = multi([delete(&spared), check(&spared, -1)]);
+        owner.post(vec![set(&written), undone, own(&new), Request::CloseSession(())]).await?;
+        sleep_ms(round as u64 % 2).await;
+        let guarded = [&old, &written, &spared, &new].repeat(2);
+        other.post(guarded.iter().map(|path| multi([check(path, -1), set(&parent)])).collect()).await?;
+        let is_replaced = matches!(other.next_response().await?, Ok(Response::Multi(it)) if it.results.first() == Some(&OpResult::Delete));
+        other.skip_responses().await?;
+        owner.skip_responses().await?;
+
+        other.ok("a barrier", set(&s.root)).await?;
+        let found = other.stat(&parent).await?.map(|it| (it.num_children, it.mzxid > it.pzxid));
+        same("the znodes after a close, and whether a later check of one passed", found, Some((0, false)))?;
+        same(
+            "whether a znode in place of an ephemeral one exists",
+            other.stat(&replaced).await?.is_some(),
+            is_replaced,
+        )?;
+        other.gets("the parent of a closed session's znodes", delete(&parent), OK).await?;
+        other.ok("a session", Request::CloseSession(())).await?;
+    }
+    Ok(())
+}
+
+/// The leader looks for empty containers while a new child of one is uncommitted.
+pub(super) async fn refilled_container(s: &mut Script) -> Step {
+    if !s.has_ttl {
+        return Err(End::NotDrawn("extendedTypesEnabled"));
+    }
+    s.attempt.await_stage(Stage::Rejoined).await?;
+    let mut client = s.begin().await?;
+    let [container, first, next] = ["a", "a/first", "a/next"].map(|name| s.path(name));
+    let _rule = s.attempt.add_rule(&format!("delay 600ms all PROPOSAL path={next}"))?;
+    let emptied = multi([create_as(&container, Container), create(&first), delete(&first)]);
+    client.gets("a container", emptied, "Ok Ok Ok").await?;
+    let is_created = client.ask("a child", create(&next)).await?.is_ok();
+    client.ok("a barrier", set(&s.root)).await?;
+    same("whether a container's new child exists", client.stat(&next).await?.is_some(), is_created)
+}
