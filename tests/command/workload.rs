@@ -133,3 +133,16 @@ fn slow_accepted_failure_of_a_script_does_not_hide_another() {
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     contains(&text(&output), &["clients/responses/7", "the script identities", "the superuser"]);
 }
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_cluster_that_elects_a_lagging_replica_fails_a_script() {
+    let home = scratch("home");
+    let unclean = REFERENCE.replace("{{settings}}", "{{settings}}\nunclean.leader.election.enable=true");
+    fs::write(home.join("mine.toml"), format!("faults = ['cut']\n{unclean}")).expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --threads 1 --workload-time 1s";
+    let output = command(&line.split(' ').collect::<Vec<_>>()).current_dir(&home).output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
+    contains(&text(&output), &["clients/responses/9", "lagging-replica, while a node is cut off"]);
+    contains(&text(&output), &["left out: the restart during the scripts"]);
+}

@@ -196,6 +196,9 @@ trait Workload: Sized {
         false
     }
 
+    /// Gives a controller that is cut off a longer log than its successor will have.
+    async fn write_metadata(&self, _: Node) {}
+
     /// Whether the nodes send messages for this cause.
     fn sends(&self, _: schedule::Cause) -> bool {
         true

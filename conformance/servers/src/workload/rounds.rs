@@ -316,3 +316,18 @@ fn write(history: &History, file: File) -> io::Result<()> {
     history.write(&mut out)?;
     out.flush()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_names_only_what_every_cluster_lacked() {
+        let mut totals = Totals::default();
+        for (number, lacks) in (0..).zip([["voters", "kills"], ["kills", "one node"]]) {
+            let ((report, notes, warnings), lacks) = (Default::default(), lacks.map(str::to_owned).into());
+            totals.add(number, Judged { report, nodes: 3, operations: 1, faults: 1, notes, lacks, warnings });
+        }
+        assert_eq!(totals.finish().expect("a report").notes, ["kills"]);
+    }
+}

@@ -53,6 +53,8 @@ enum Sequence {
     LostNode,
     /// The leader is cut off, and its clients are not.
     DeposedLeader,
+    /// The controller is cut off, and returns with its uncommitted records when no quorum is left without it.
+    NeededController,
     /// The leader dies with writes that it has not replicated.
     UnreplicatedTail,
     /// Each new leader is lost as soon as it is elected, and the one before it returns.
@@ -87,6 +89,7 @@ const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
     (Sequence::Failover, 1, &[], 1),
     (Sequence::LostNode, 3, &[Processes], 2),
     (Sequence::DeposedLeader, 2, &[Links], 3),
+    (Sequence::NeededController, 3, &[Processes, Links], 2),
     (Sequence::UnreplicatedTail, 2, &[Processes], 2),
     (Sequence::RepeatedFailover, 3, &[], 2),
     (Sequence::LaggingFollower, 2, &[], 2),
@@ -238,6 +241,28 @@ impl<W: Workload> Schedule<'_, '_, W> {
             return self.nemesis.kill(&[node]);
         }
         self.require_dropped(node, client).await
+    }
+
+    async fn need_deposed_controller(&mut self) -> Result<(), Stop> {
+        self.await_health().await?;
+        let (workload, count) = (self.workload, self.nemesis.voters());
+        let controller = || workload.leaders().get(MAIN_ROLE).copied();
+        let Some(deposed) = controller() else { return Ok(()) };
+        self.nemesis.isolate(&[deposed])?;
+        workload.write_metadata(deposed).await;
+        let Some(successor) = self.await_failover(MAIN_ROLE, deposed).await? else { return Ok(()) };
+        let mut lost = self.nemesis.all()[..count].to_vec();
+        lost.retain(|node| *node != deposed);
+        lost.sort_by_key(|node| *node != successor);
+        lost.truncate((count - 1) / 2);
+        self.nemesis.kill(&lost)?;
+        self.nemesis.heal()?;
+        let is_elected = async || match controller().filter(|node| lost.contains(node)) {
+            Some(node) => Err(format!("the last one that they name is n{node}")),
+            None => Ok(()),
+        };
+        self.nemesis.require(FAILS_OVER, "a bare quorum to elect a controller", is_elected).await?;
+        self.wait(800).await
     }
 
     async fn isolate_minority(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
@@ -509,6 +534,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.await_failover(&role, leader).await?;
                 }
             }
+            Sequence::NeededController => self.need_deposed_controller().await?,
             Sequence::Minority => self.isolate_minority(&role, leader).await?,
             // A clean shutdown waits for the quorum.
             Sequence::CleanRestart => {

@@ -36,8 +36,11 @@ const DELETE_BY_NAME: i16 = 5;
 const SETTING: &str = "max.message.bytes";
 const SETTING_FROM: u32 = 2_000_000;
 
-/// The type of a topic in requests about settings.
+/// The types of a topic and a group in requests about settings.
 pub(super) const TOPIC: i8 = 2;
+pub(super) const GROUP: i8 = 32;
+
+pub(super) const GROUP_SETTING: &str = "consumer.session.timeout.ms";
 
 struct Admin {
     client: Client,
@@ -182,6 +185,19 @@ impl Admin {
             drop(describe(&mut self.client, node, partition, SETTING).await);
         }
     }
+}
+
+/// A request that adds this many records to the metadata log, unless it was made with this `value` last time.
+/// Groups can be configured before they exist, so their settings are the cheapest metadata.
+pub(super) fn metadata_records(prefix: &str, count: usize, value: u64) -> IncrementalAlterConfigsRequest {
+    let value = Some((50_000 + value % 10_000).to_string().into());
+    let config = AlterableConfig { name: GROUP_SETTING.into(), config_operation: 0, value };
+    let resource = |number| AlterConfigsResource {
+        resource_type: GROUP,
+        resource_name: format!("{prefix}-{number}").into(),
+        configs: vec![config.clone()],
+    };
+    IncrementalAlterConfigsRequest { resources: (0..count).map(resource).collect(), validate_only: false }
 }
 
 /// Changes settings of a topic, without recording that.

@@ -399,6 +399,16 @@ impl Workload for Kafka {
         self.shared.support().version_2 && view::names_itself(&mut self.client("quorum"), node).await
     }
 
+    async fn write_metadata(&self, node: Node) {
+        let context = &self.shared.context;
+        let request =
+            admin::metadata_records(&format!("{}tail", context.prefix), 120, context.recorder.now() / 1000);
+        if self.shared.support().consumer_protocol {
+            // Without a quorum there is no response to wait for.
+            drop(self.client("admin").ask(node, request, i16::MAX, client::TIMEOUT / 10).await);
+        }
+    }
+
     fn begin_faults(&self) {
         self.shared.faults.notify_waiters();
     }

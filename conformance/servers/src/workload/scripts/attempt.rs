@@ -27,6 +27,8 @@ pub(in crate::workload) enum Stage {
     Rejoined,
     /// One of three or more nodes is down.
     NodeLost,
+    /// It is still down. In some clusters the others have just been killed and started again.
+    StillLost,
     /// All nodes have restarted, and are in sync.
     Restarted,
 }
@@ -39,6 +41,7 @@ impl Stage {
             Self::Isolated => ", while a node is cut off",
             Self::Rejoined => ", after a node was cut off",
             Self::NodeLost => ", after the loss of a node",
+            Self::StillLost => ", before a lost node returns",
             Self::Restarted => ", after the restart",
         }
     }

@@ -56,7 +56,7 @@ pub(super) async fn play<W: Scripted>(
         stages.isolate(roles.isolated).await?;
     }
     stages.lose_node(&lost).await?;
-    stages.restart().await?;
+    stages.restart(lost.get().copied()).await?;
     tasks.iter().for_each(tokio::task::AbortHandle::abort);
     Ok(())
 }
@@ -129,21 +129,22 @@ impl<W: Scripted> Stages<'_, '_, W> {
         self.enter(Stage::NodeLost, lost.get().copied()).await
     }
 
-    async fn restart(&mut self) -> Result<(), Stop> {
+    async fn restart(&mut self, lost: Option<Node>) -> Result<(), Stop> {
         let (nodes, context) = (self.nemesis.all(), self.workload.context());
         if !self.nemesis.can(Capability::Processes) {
             context.statuses.leave_out("the restart during the scripts (nodes cannot be killed)".to_owned());
-        } else if self.is_awaited(Stage::Restarted) {
-            match context.has_crashes || nodes.len() > 3 {
-                true => self.nemesis.kill(&nodes)?,
-                false => {
-                    for node in nodes {
-                        self.nemesis.repair()?;
-                        self.workload.await_health(self.nemesis).await?;
-                        self.nemesis.stop(node).await?;
-                    }
-                }
-            }
+        }
+        let restarts = self.nemesis.can(Capability::Processes) && self.is_awaited(Stage::Restarted);
+        let is_clean = !context.has_crashes && nodes.len() <= 3;
+        if restarts && !is_clean {
+            self.nemesis.kill(&nodes)?;
+            self.nemesis.start(&lost.map(|lost| self.nemesis.others(lost)).unwrap_or_default())?;
+        }
+        self.enter(Stage::StillLost, lost).await?;
+        for node in nodes.into_iter().filter(|_| restarts && is_clean) {
+            self.nemesis.repair()?;
+            self.workload.await_health(self.nemesis).await?;
+            self.nemesis.stop(node).await?;
         }
         self.nemesis.repair()?;
         self.workload.await_health(self.nemesis).await?;

@@ -273,3 +273,22 @@ pub(super) async fn uncommitted_cleanup(s: &mut Script) -> Step {
     s.append(s.produce_one("b"), 2).await?;
     s.await_compaction("a b", "a b").await
 }
+
+/// A topic stops being compacted. It keeps new duplicates, and its gaps survive a move and a restart.
+pub(super) async fn former_compaction(s: &mut Script) -> Step {
+    s.create_segmented(&COMPACT).await?;
+    let replicas = s.replicas().await?.concat();
+    let nodes: Vec<_> = replicas.iter().filter_map(|id| s.client.node_of(*id)).collect();
+    same("whether the topic has replicas", nodes.is_empty(), false)?;
+    s.move_to(&nodes[..1]).await?;
+    for key in ["a", "b", "b", "b", "c"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    s.await_compaction("a b c", "a b c").await?;
+    s.ok("another policy", s.alter(SET, "cleanup.policy", "delete")).await?;
+    s.move_to(&nodes[nodes.len() - 1..]).await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.ok("a record", s.produce_one("a")).await?;
+    s.await_compaction("a b c a", "a b c a").await
+}

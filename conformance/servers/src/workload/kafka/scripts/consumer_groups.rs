@@ -13,13 +13,11 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 use super::groups::{Member, SHORT_MS};
 use super::script::{LONG_MS, Script, needs};
 use super::topics::SET;
+use crate::workload::kafka::admin::GROUP;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::kafka::members::assigned;
 use crate::workload::kafka::{GROUP_SIZE, MEMBERS_MAX};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
-
-/// The type of a group in requests about settings.
-pub(super) const GROUP: i8 = 32;
 
 /// Another interval than the brokers' own.
 const INTERVAL_MS: i32 = 345;

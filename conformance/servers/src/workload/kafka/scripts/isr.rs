@@ -4,6 +4,7 @@ use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;
+use highwater_wire::messages::describe_topic_partitions::response::DescribeTopicPartitionsResponsePartition;
 use highwater_wire::messages::fetch::request::ReplicaState;
 use highwater_wire::messages::{
     DeleteRecordsRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
@@ -29,11 +30,16 @@ impl Script {
         self.await_isr(nodes).await
     }
 
-    /// The partition's leader and its eligible leader replicas.
-    async fn candidates(&mut self) -> Step<(Option<Node>, Vec<Node>)> {
+    pub(super) async fn describe_partition(&mut self) -> Step<DescribeTopicPartitionsResponsePartition> {
         let topics = vec![TopicRequest { name: self.name.clone() }];
         let all = self.ok("a topic", DescribeTopicPartitionsRequest { topics, ..Default::default() }).await?;
-        let it = all.topics.into_iter().flat_map(|it| it.partitions).next().unwrap_or_default();
+        let mut all = all.topics.into_iter().flat_map(|it| it.partitions);
+        Ok(all.find(|it| it.partition_index == self.partition.index).unwrap_or_default())
+    }
+
+    /// The partition's leader and its eligible leader replicas.
+    pub(super) async fn candidates(&mut self) -> Step<(Option<Node>, Vec<Node>)> {
+        let it = self.describe_partition().await?;
         let eligible = it.eligible_leader_replicas.into_iter().flatten();
         Ok((self.client.node_of(it.leader_id), sorted(eligible.filter_map(|id| self.client.node_of(id)))))
     }

@@ -65,7 +65,7 @@ impl Scripted for Kafka {
         RECORDS => rewrites::{recompression, append_time};
         RECORDS => connections::{pipelining, session_updates};
         CLEANUP => cleanup::{segment_age, compaction_deadline};
-        CLEANUP => cleanup::{retained_producer, uncommitted_cleanup};
+        CLEANUP => cleanup::{retained_producer, uncommitted_cleanup, former_compaction};
         CLEANUP => compacted_logs::{kept_tombstones, expired_tombstones};
         CLEANUP => cleanup::{retention, compaction, compaction_lag, producer_expiry};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
@@ -74,11 +74,12 @@ impl Scripted for Kafka {
         TOPICS => cluster::{brokers, pages, cluster_default, overridden_limits};
         TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};
+        REPLICAS => logs::{marker_tail, large_tail};
         REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};
         REPLICAS => isr::{produce_timeouts, bumped_epoch, handover, deposed_leader, partial_move};
         REPLICAS => isr::{deleted_while_waiting, uncounted_fetches};
         REPLICAS => moves::{leader_throttle, follower_throttle, cancelled_move, shrinking_move, returned_replica};
-        REPLICAS => quorum::{described_quorum, deposed_controller, missed_metadata};
+        REPLICAS => quorum::{described_quorum, deposed_controller, missed_metadata, restored_metadata};
         GROUPS => several::{several_groups};
         GROUPS => groups::{missing_group, waiting_members, other_protocol, rebalance_causes};
         GROUPS => consumer_groups::{assignors, classic_members, full_group, cooperative_upgrade};
@@ -90,7 +91,7 @@ impl Scripted for Kafka {
         GROUPS => consumer_groups::{reconciliation, static_consumer, subscriptions, revocation_timeout, migration};
         TRANSACTIONS => transactions::{version_1, version_2, producer_epochs, pending_offsets};
         TRANSACTIONS => transactions::{interleaving, transaction_timeout, retried_markers, resumed_markers};
-        TRANSACTIONS => transactions::{invalid_transactions};
+        TRANSACTIONS => transactions::{resumed_abort, invalid_transactions};
         TRANSACTIONS => transaction_states::{transaction_states};
         TRANSACTIONS => transaction_races::{refused_markers, prepared_transaction, late_verification};
         TRANSACTIONS => transaction_races::{first_writes, isolated_coordinator, growing_transaction, producer_ids};

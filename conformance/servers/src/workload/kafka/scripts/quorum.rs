@@ -1,15 +1,15 @@
 //! Scripts about the controllers' quorum, and about the metadata of a node that was away.
 
 use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::DescribeConfigsRequest;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_quorum::response::{PartitionData, ReplicaState};
-use highwater_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use highwater_wire::{ErrorCode, Str};
 
-use super::consumer_groups::GROUP;
 use super::script::Script;
 use super::topics::{DELETE, SET, creating};
 use crate::wire::describe_quorum;
+use crate::workload::kafka::admin::{GROUP, GROUP_SETTING, metadata_records};
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sorted};
 
 /// How long a controller that is cut off gets to confirm something wrongly.
@@ -17,9 +17,6 @@ const WAIT_MS: i32 = 150;
 
 /// More records than its successor writes in the meantime.
 const TAIL_RECORDS: usize = 800;
-
-/// Groups can be configured before they exist, so their settings are the cheapest metadata.
-const GROUP_SETTING: &str = "consumer.session.timeout.ms";
 
 impl Script {
     async fn quorum(&mut self) -> Step<PartitionData> {
@@ -38,15 +35,6 @@ impl Script {
         let ahead = replicas(&it).find(|it| it.last_caught_up_timestamp > it.last_fetch_timestamp);
         same("a replica that caught up after its last fetch", ahead, None)?;
         Ok(it)
-    }
-
-    fn group_settings(&self) -> IncrementalAlterConfigsRequest {
-        let mut request = self.alter(SET, GROUP_SETTING, "50000");
-        request.resources = vec![request.resources[0].clone(); TAIL_RECORDS];
-        for (number, it) in request.resources.iter_mut().enumerate() {
-            (it.resource_type, it.resource_name) = (GROUP, format!("{}-{number}", self.name).as_str().into());
-        }
-        request
     }
 
     async fn group_setting(&mut self, node: Node, group: &Str) -> Step<Option<Str>> {
@@ -98,7 +86,8 @@ pub(super) async fn described_quorum(s: &mut Script) -> Step {
 /// A controller that is cut off decides much, and confirms nothing. Afterwards its node has the same metadata as the others.
 pub(super) async fn deposed_controller(s: &mut Script) -> Step {
     let Roles { isolated, spare, .. } = s.attempt.roles()?;
-    let tail = s.client.shared.support().consumer_protocol.then(|| s.group_settings());
+    let tail =
+        s.client.shared.support().consumer_protocol.then(|| metadata_records(&s.name, TAIL_RECORDS, 0));
     let last = tail.as_ref().map(|it| it.resources[TAIL_RECORDS - 1].resource_name.clone());
 
     s.await_stage(Stage::Isolated).await?;
@@ -157,4 +146,34 @@ pub(super) async fn missed_metadata(s: &mut Script) -> Step {
         s.append(s.produce_one("k"), 0).await?;
     }
     same("the records of a topic that was replaced", replaced.keys(false).await?.as_str(), "new")
+}
+
+/// What a lost broker leaves pending is the same after the others have restarted from a snapshot.
+pub(super) async fn restored_metadata(s: &mut Script) -> Step {
+    s.create_ring(1, &[]).await?;
+    let [lost, ..] = s.await_loss().await?;
+    let offline = s.partition.index;
+    s.partition.index = (offline + 1) % s.broker_ids().len() as i32;
+    s.ok("a lost broker", s.reassign(Some(&[lost]))).await?;
+    s.partition.index = offline;
+    let mut partition;
+    eventually!(
+        s,
+        "the leader of a lost broker's partition",
+        {
+            partition = s.describe_partition().await?;
+            (partition.leader_id, partition.offline_replicas.len())
+        },
+        (-1, 1)
+    );
+    let moves = s.reassignments().await?;
+    if s.client.shared.support().consumer_protocol {
+        s.ok("enough for a snapshot", metadata_records(&s.name, 100, 0)).await?;
+    }
+
+    s.await_stage(Stage::StillLost).await?;
+    // A request to a node that is still starting may go unanswered, which changes nothing here.
+    eventually!(s, "the pending moves", &s.reassignments().await?, &moves);
+    eventually!(s, "a partition that is offline", &s.describe_partition().await?, &partition);
+    Ok(())
 }

@@ -544,7 +544,7 @@ pub(super) async fn retried_markers(s: &mut Script) -> Step {
 
 /// A transaction ends while one of its partitions has no leader and another is deleted, and then its coordinator restarts.
 /// It has no records, because Kafka 4.3.1 drops the marker of a partition without a leader (specs/verdicts/workloads.md).
-pub(super) async fn resumed_markers(s: &mut Script) -> Step {
+async fn resume_markers(s: &mut Script, is_commit: bool) -> Step {
     let (mut producer, brokers) = (Producer::new(s, false, LONG_MS).await?, s.broker_ids());
     let mut deleted = s.other("deleted");
     deleted.create_partitions(1).await?;
@@ -557,9 +557,17 @@ pub(super) async fn resumed_markers(s: &mut Script) -> Step {
         s.ok("a partition", producer.add(s)).await?;
     }
     s.await_stage(Stage::NodeLost).await?;
-    producer.end(s, true).await?;
+    producer.end(s, is_commit).await?;
     s.await_stage(Stage::Restarted).await?;
-    s.await_state("CompleteCommit").await.map(drop)
+    s.await_state(if is_commit { "CompleteCommit" } else { "CompleteAbort" }).await.map(drop)
+}
+
+pub(super) async fn resumed_markers(s: &mut Script) -> Step {
+    resume_markers(s, true).await
+}
+
+pub(super) async fn resumed_abort(s: &mut Script) -> Step {
+    resume_markers(s, false).await
 }
 
 /// Requests for an unknown id, at the wrong node, and with a partition that does not exist.

@@ -21,7 +21,7 @@ use crate::workload::Context;
 use crate::workload::scripts::{Attempt, End, Step, same, sorted, wrong};
 use crate::workload::zookeeper::codec::{PASSWORD, error_name, parse_acl};
 use crate::workload::zookeeper::connection::{Broken, Connection, Report, frame};
-use crate::workload::zookeeper::session::{exchange, read, write_request};
+use crate::workload::zookeeper::session::{read, write_request};
 
 /// The result of a request that succeeds.
 pub(super) const OK: &str = "Ok";
@@ -83,12 +83,26 @@ impl Script {
     }
 
     pub(super) async fn connect(&mut self, node: Option<Node>, request: ConnectRequest) -> Step<Client> {
+        self.connect_with(node, request, &[]).await
+    }
+
+    /// Sends these requests right behind the handshake.
+    pub(super) async fn connect_with(
+        &mut self,
+        node: Option<Node>,
+        request: ConnectRequest,
+        behind: &[Request],
+    ) -> Step<Client> {
+        let mut bytes = Vec::new();
+        frame(&mut bytes, |out| request.write(out));
+        (1..).zip(behind).for_each(|(xid, it)| frame(&mut bytes, |out| write_request(out, xid, it)));
         loop {
             let node = node.or_else(|| self.rng.choice(self.context.nodes())).unwrap_or_default();
             let deadline = Instant::now() + CONNECTING;
             let opened = async {
                 let mut connection = Connection::open(node, &self.context.addresses[&node], deadline).await?;
-                let session = exchange(&mut connection, |out| request.write(out), deadline).await?;
+                connection.send(&bytes, deadline).await?;
+                let session = read(&mut &connection.receive(deadline).await?[..])?;
                 Ok::<_, Broken>((connection, session))
             };
             match opened.await {
@@ -99,10 +113,10 @@ impl Script {
                         session,
                         attempt,
                         root,
-                        xid: 0,
+                        xid: behind.len() as i32,
                         zxid: 0,
                         events: Vec::new(),
-                        in_flight: VecDeque::new(),
+                        in_flight: (1..).zip(behind.iter().map(Request::op)).collect(),
                     });
                 }
                 Err(broken) => self.attempt.retry(wrong(&format!("n{node}"), &broken, &"a session")).await?,
@@ -278,6 +292,11 @@ impl Client {
             Err(Broken::Closed(_)) => Ok(true),
             Err(broken) => Err(self.fail("a connection that should be closed", broken)),
         }
+    }
+
+    /// Whether the server closes the connection while the client sends nothing.
+    pub(super) async fn ends_within(&mut self, time: Duration) -> bool {
+        matches!(self.connection.receive(Instant::now() + time).await, Err(Broken::Closed(_)))
     }
 
     pub(super) async fn log_in(&mut self, user: &str) -> Step {

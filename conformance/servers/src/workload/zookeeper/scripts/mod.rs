@@ -2,6 +2,7 @@
 
 mod acls;
 mod client;
+mod connections;
 mod expiry;
 mod pipelines;
 mod sessions;
@@ -35,6 +36,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions};
+        SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions};
     };
 

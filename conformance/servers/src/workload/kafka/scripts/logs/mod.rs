@@ -19,12 +19,17 @@ const RESTORED: usize = 1;
 /// That many batches fill a few of the smallest segments.
 const BATCHES: usize = 14;
 
+/// Sizes of values. A broker may send a large response straight from its files.
+const SMALL: usize = 90;
+const LARGE: usize = 30_000;
+
 const ONE_REPLICA: (&str, &str) = (MIN_ISR, "1");
 
-async fn begin(s: &mut Script, replicas: &[Node], config: &[(&str, &str)]) -> Step<Log> {
-    let mut log = Log::create(s, replicas, config).await?;
+async fn begin(s: &mut Script, replicas: &[Node], config: &[(&str, &str)], value_bytes: usize) -> Step<Log> {
+    let mut log = Log::create(s, replicas, config, value_bytes).await?;
     log.add_transactions(s).await?;
     log.write(s, 2 * BATCHES).await?;
+    log.open_transaction(s).await?;
     log.check(s, replicas, APPENDED).await?;
     Ok(log)
 }
@@ -48,7 +53,7 @@ async fn rejoin(mut log: Log, s: &mut Script, replicas: &[Node]) -> Step {
 /// A log has only its own files to recover from. Then it moves to another broker, and back.
 pub(super) async fn recovered_log(s: &mut Script) -> Step {
     let nodes = s.client.shared.context.nodes();
-    let mut log = begin(s, &nodes[..1], &[]).await?;
+    let mut log = begin(s, &nodes[..1], &[], SMALL).await?;
     resume(&mut log, s, Stage::Restarted, &nodes[..1]).await?;
     resume(&mut log, s, Stage::Restarted, &nodes[nodes.len() - 1..]).await?;
     resume(&mut log, s, Stage::Restarted, &nodes[..1]).await
@@ -56,27 +61,39 @@ pub(super) async fn recovered_log(s: &mut Script) -> Step {
 
 /// A leader that is cut off takes a longer tail than its successor, or a shorter one.
 pub(super) async fn long_tail(s: &mut Script) -> Step {
-    uncommitted_tail(s, BATCHES, 2).await
+    uncommitted_tail(s, BATCHES, 2, SMALL).await
 }
 
 pub(super) async fn short_tail(s: &mut Script) -> Step {
-    uncommitted_tail(s, 1, BATCHES).await
+    uncommitted_tail(s, 1, BATCHES, SMALL).await
 }
 
 /// No later record takes its place.
 pub(super) async fn unreplaced_tail(s: &mut Script) -> Step {
-    uncommitted_tail(s, BATCHES / 2, 0).await
+    uncommitted_tail(s, BATCHES / 2, 0, SMALL).await
 }
 
-async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize) -> Step {
+/// It has only the markers of the open transactions.
+pub(super) async fn marker_tail(s: &mut Script) -> Step {
+    uncommitted_tail(s, 0, 2, SMALL).await
+}
+
+pub(super) async fn large_tail(s: &mut Script) -> Step {
+    uncommitted_tail(s, 4, 2, LARGE).await
+}
+
+async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize, value_bytes: usize) -> Step {
     let Roles { isolated, spare, .. } = s.attempt.roles()?;
-    let mut log = begin(s, &[isolated, spare], &[ONE_REPLICA]).await?;
+    let mut log = begin(s, &[isolated, spare], &[ONE_REPLICA], value_bytes).await?;
     s.await_isr(&[isolated, spare]).await?;
 
     s.await_stage(Stage::Isolated).await?;
     if log.write_tail(s, isolated, lost).await? {
         let epochs = log.check_replica(s, isolated).await?;
         log.check_lookups(s, Some(isolated), &epochs).await?;
+        s.node = Some(isolated);
+        let end = s.ok("the last epoch", s.end_of(epochs.last().map_or(0, |it| it.0), -1)).await?.end_offset;
+        same("whether a leader's epoch includes its uncommitted records", end >= log.model.end(), true)?;
     }
     log.model.truncate(log.model.high_watermark);
     s.await_takeover().await?;
@@ -88,7 +105,7 @@ async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize) -> Step {
 /// After an unclean election, the former leader truncates below its high watermark.
 pub(super) async fn committed_tail(s: &mut Script) -> Step {
     let Roles { isolated, lagging, .. } = s.attempt.roles()?;
-    let mut log = begin(s, &[isolated, lagging], &[ONE_REPLICA, (UNCLEAN_ELECTION, "true")]).await?;
+    let mut log = begin(s, &[isolated, lagging], &[ONE_REPLICA, (UNCLEAN_ELECTION, "true")], SMALL).await?;
     let replicated = log.model.end();
 
     s.await_stage(Stage::Lagging).await?;
@@ -106,8 +123,8 @@ pub(super) async fn committed_tail(s: &mut Script) -> Step {
 
 /// A follower returns to a log that starts after its own has ended, and then leads. At last all records are deleted.
 pub(super) async fn deleted_backlog(s: &mut Script) -> Step {
-    let Roles { isolated, spare, .. } = s.attempt.roles()?;
-    let mut log = Log::create(s, &[spare, isolated], &[ONE_REPLICA]).await?;
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let mut log = Log::create(s, &[spare, isolated], &[ONE_REPLICA], SMALL).await?;
     log.write(s, BATCHES).await?;
     log.delete_all_but(s, BATCHES / 3).await?;
     log.check(s, &[spare, isolated], APPENDED).await?;
@@ -116,6 +133,8 @@ pub(super) async fn deleted_backlog(s: &mut Script) -> Step {
     s.await_takeover().await?;
     log.write(s, BATCHES).await?;
     log.delete_all_but(s, BATCHES / 2).await?;
+    // The records that are left are then from an earlier epoch.
+    s.move_to(&[lagging, spare, isolated]).await?;
     resume(&mut log, s, Stage::Rejoined, &[isolated, spare]).await?;
     log.delete_all_but(s, 0).await?;
 

@@ -53,7 +53,11 @@ impl Log {
             }
         }
         for _ in 0..SEEKS {
-            let seek = (self.rng.i64(start..=end), self.rng.i32(1..700), self.rng.u8(..3) > 0);
+            let seek = (
+                self.rng.i64(start..=end),
+                self.rng.i32(1..8 * self.value_bytes as i32),
+                self.rng.u8(..3) > 0,
+            );
             self.read(s, node, seek, &mut Vec::new()).await?;
         }
         if start > 0 {

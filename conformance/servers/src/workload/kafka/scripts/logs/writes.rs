@@ -28,15 +28,23 @@ pub(super) struct Log {
     pub(super) has_exact_times: bool,
     /// The timestamp at offset 0. It is later than those of the markers.
     first_time: i64,
+    /// The most bytes in a value.
+    pub(super) value_bytes: usize,
 }
 
 impl Log {
     /// Creates the script's topic. Each attempt draws the same batches.
-    pub(super) async fn create(s: &mut Script, nodes: &[Node], config: &[(&str, &str)]) -> Step<Self> {
+    pub(super) async fn create(
+        s: &mut Script,
+        nodes: &[Node],
+        config: &[(&str, &str)],
+        value_bytes: usize,
+    ) -> Step<Self> {
         let script = s.name.trim_end_matches(|it: char| it.is_ascii_digit());
         let mut rng = Rng::with_seed(s.client.rng.get_seed() ^ u64::from(crc32fast::hash(script.as_bytes())));
+        let segment_bytes = (value_bytes * [12, 12, 24, 700][rng.usize(..4)]).to_string();
         let drawn = [
-            ("internal.segment.bytes", ["1024", "1024", "2048", "65536"][rng.usize(..4)]),
+            ("internal.segment.bytes", segment_bytes.as_str()),
             ("index.interval.bytes", ["1", "300"][rng.usize(..2)]),
         ];
         match s.create_replicas(nodes, &[config, &drawn].concat()).await {
@@ -46,7 +54,8 @@ impl Log {
             result => result?,
         }
         let (model, first_time) = (Model::default(), now() + HOUR_MS / 2);
-        let mut log = Self { model, rng, producers: Vec::new(), has_exact_times: true, first_time };
+        let mut log =
+            Self { model, rng, producers: Vec::new(), has_exact_times: true, first_time, value_bytes };
         for _ in 0..3 {
             log.producers.push((Producer { id: s.producer_id().await?, epoch: 0, sequence: 0 }, None));
         }
@@ -96,7 +105,7 @@ impl Log {
         for offset in base..base + rng.i64(1..=3) {
             let ahead = if rng.u8(..12) == 0 { 25 } else { rng.i64(-5..=5) } + 400 * i64::from(is_cut_off);
             let time = self.first_time + 1000 * (offset + ahead) + offset;
-            builder.record(time, Some(b"k"), Some(&[b'v'; 90][..rng.usize(..90)]));
+            builder.record(time, Some(b"k"), Some(&vec![b'v'; rng.usize(..self.value_bytes)]));
             batch.timestamps.push(time);
         }
         batch.bytes =
@@ -125,6 +134,14 @@ impl Log {
             }
             self.model.high_watermark = batch.end();
             self.model.batches.push(batch);
+        }
+        Ok(())
+    }
+
+    /// Writes on until a transaction is open, if there are any.
+    pub(super) async fn open_transaction(&mut self, s: &mut Script) -> Step {
+        while self.producers.iter().any(|it| it.1.is_some()) && self.model.limit(true) == self.model.end() {
+            self.write(s, 1).await?;
         }
         Ok(())
     }
