@@ -41,6 +41,9 @@ pub(super) trait Scripted: Workload {
 
     const SCRIPTS: Table<Self::Script>;
 
+    /// The script whose writes make the servers take snapshots. A wrong response may not repeat without it.
+    const SNAPSHOT_SCRIPT: &str;
+
     /// How long a stage may take.
     const PATIENCE: std::time::Duration;
 
@@ -76,7 +79,14 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
     let (mut all, statuses): (Vec<_>, _) =
         (W::SCRIPTS.iter().map(new).collect(), &workload.context().statuses);
     for attempt in 1..=ATTEMPTS_MAX {
+        let judged = all.len();
+        if all.iter().any(|one| !one.wrong.is_empty() || one.waits_in_vain > 0)
+            && all.iter().all(|one| one.name != W::SNAPSHOT_SCRIPT)
+        {
+            all.extend(W::SCRIPTS.iter().map(new).find(|one| one.name == W::SNAPSHOT_SCRIPT));
+        }
         stages::play(workload, nemesis, &mut all, attempt).await?;
+        all.truncate(judged);
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
             let found = match progress.end {

@@ -97,6 +97,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => transaction_races::{first_writes, isolated_coordinator, growing_transaction, producer_ids};
     };
 
+    const SNAPSHOT_SCRIPT: &str = "restored-metadata";
     const PATIENCE: Duration = RECOVERY;
 
     fn context(&self) -> &Context<Op> {

@@ -18,10 +18,13 @@ const SILENCE_MS: u32 = 12_000;
 /// A silent connection stays open for its negotiated timeout. A server without a leader would close the busy one too.
 pub(super) async fn silent_connections(s: &mut Script) -> Step {
     s.attempt.await_stage(Stage::Restarted).await?;
-    let mut busy = s.begin().await?;
-    for timeout in [1, i32::MAX] {
+    s.begin().await?;
+    let node = s.server(false).await;
+    let mut busy = s.open(node).await?;
+    let resumption = s.open(node).await?.resumption();
+    for (timeout, request) in [(1, new_session()), (1, resumption), (i32::MAX, new_session())] {
         let began = Instant::now();
-        let mut silent = s.connect(Some(busy.node()), ConnectRequest { timeout, ..new_session() }).await?;
+        let mut silent = s.connect(node, ConnectRequest { timeout, ..request }).await?;
         let granted = silent.session.timeout.unsigned_abs();
         while began.elapsed().as_millis() < SILENCE_MS.min(granted / 3 * 2).into() {
             sleep_ms(50).await;
@@ -65,6 +68,12 @@ pub(super) async fn last_responses(s: &mut Script) -> Step {
     let mut client = s.open(Some(other.node())).await?;
     client.ok("a large znode", Request::Create(large)).await?;
     let reads = vec![Request::GetData(reading(&path)); READS];
+    // Requests arrive while the server cannot write.
+    for requests in [reads.clone(), reads.clone(), vec![exists("/")], vec![exists("/")]] {
+        client.post(requests).await?;
+        sleep_ms(100).await;
+    }
+    client.skip_responses().await?;
     // A later ping could make the closed socket drop what it has not sent.
     s.attempt.set_deadline(2000);
     client.post([reads, vec![Request::CloseSession(())]].concat()).await?;

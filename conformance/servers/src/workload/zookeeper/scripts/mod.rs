@@ -35,10 +35,12 @@ impl Scripted for ZooKeeper {
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
-        SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions};
+        SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions};
     };
+
+    const SNAPSHOT_SCRIPT: &str = "long-pipeline";
 
     /// By default ZooKeeper looks for empty containers once a minute.
     const PATIENCE: Duration = Duration::from_secs(90);

@@ -124,3 +124,20 @@ pub(super) async fn refilled_container(s: &mut Script) -> Step {
     client.ok("a barrier", set(&s.root)).await?;
     same("whether a container's new child exists", client.stat(&next).await?.is_some(), is_created)
 }
+
+/// Each of two syncs that wait at a slow learner covers the writes before it.
+pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
+    s.begin().await?;
+    s.attempt.await_stage(Stage::Rejoined).await?;
+    let (leader, learner) = (s.server(true).await, s.server(false).await);
+    let (mut writer, mut reader) = (s.open(leader).await?, s.open(learner).await?);
+    let _rule = s.attempt.add_rule(&format!("delay 300ms all SYNC,COMMIT,INFORM to n{}", reader.node()))?;
+    reader.post(vec![Request::Sync(on("/"))]).await?;
+    sleep_ms(100).await;
+    writer.ok("a znode", create(&s.path("a"))).await?;
+    reader.post(vec![Request::Sync(on("/")), exists(&s.path("a"))]).await?;
+    for step in ["the first sync", "the second sync", "a read behind them"] {
+        same(&format!("the error of {step}"), reader.next_response().await?.err(), None)?;
+    }
+    Ok(())
+}
