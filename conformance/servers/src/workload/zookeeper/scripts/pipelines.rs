@@ -129,6 +129,8 @@ pub(super) async fn refilled_container(s: &mut Script) -> Step {
 pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
     s.begin().await?;
     s.attempt.await_stage(Stage::Rejoined).await?;
+    // Behind the proposal that `refilled_container` delays, both responses would arrive together.
+    sleep_ms(1500).await;
     let (leader, learner) = (s.server(true).await, s.server(false).await);
     let (mut writer, mut reader) = (s.open(leader).await?, s.open(learner).await?);
     let _rule = s.attempt.add_rule(&format!("delay 300ms all SYNC,COMMIT,INFORM to n{}", reader.node()))?;
