@@ -81,7 +81,7 @@ fn unreadable_or_foreign_start_is_refused() {
 fn search_out_of_time_is_incomplete_and_never_a_pass() {
     let text = prints(
         3,
-        "check kraft --deep --search safety --time 1s",
+        "check kraft --deep --no-abstraction --search safety --time 1s",
         &["INCOMPLETE", "out of time", "? unknown"],
     );
     assert!(!text.contains("✓ holds"), "{text}");
@@ -111,7 +111,9 @@ fn slow_search_that_spills_finishes_in_memory_that_is_too_small() {
 #[cfg(unix)]
 #[test]
 fn search_interrupted_is_incomplete_and_never_a_pass() {
-    let mut child = piped(&mut command(&["check", "--deep", "--json", "-"]));
+    // The first search must outlast the wait for a progress line on any machine. This one has 170 million states.
+    let check = ["check", "kraft", "--deep", "--no-abstraction", "--threads", "1", "--json", "-"];
+    let mut child = piped(&mut command(&check));
     // The first progress line shows that the search has started.
     let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));
     progress.read_line(&mut String::new()).expect("a line of progress");
