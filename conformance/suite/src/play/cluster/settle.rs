@@ -1,6 +1,6 @@
 //! Letting time pass: the `settle` step, and convergence at the end of a schedule.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::Player;
 use crate::checks::Observation;
@@ -21,7 +21,12 @@ impl Player {
     pub(super) fn settle(&mut self) -> Result<(), End> {
         let running = self.environment.running();
         let before = (self.reports(&running)?, self.held()?);
+        // A poll of a node that does not respond takes seconds, which count too.
+        let end = Instant::now() + Duration::from_millis(PAUSES.iter().sum());
         for pause in PAUSES {
+            if !self.is_simulated && Instant::now() >= end {
+                break;
+            }
             self.environment.clock()?.pass(Duration::from_millis(pause))?;
             let now = self.reports(&running)?;
             // A lone broker waits for nobody's session.
