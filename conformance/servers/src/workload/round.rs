@@ -14,6 +14,7 @@ use highwater_net::simulation::Simulation;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
+use super::scripts::LeftOut;
 use super::servers::Servers;
 use super::{
     Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
@@ -64,8 +65,7 @@ pub(super) struct Played {
     /// What the proxies found.
     pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) notes: BTreeSet<String>,
-    /// See [`Statuses::lack`].
-    pub(super) lacks: BTreeSet<String>,
+    pub(super) scripts: LeftOut,
     pub(super) warnings: Vec<Anomaly>,
 }
 
@@ -174,7 +174,7 @@ pub(super) fn play<W: Workload>(
         inconclusive,
         violations,
         notes: statuses.notes(),
-        lacks: statuses.lacks(),
+        scripts: statuses.scripts(),
         warnings: statuses.warnings(),
     })
 }

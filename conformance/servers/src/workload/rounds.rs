@@ -15,6 +15,7 @@ use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadRe
 
 use super::recorder::lock;
 use super::round::{self, Played, Round};
+use super::scripts::LeftOut;
 use super::{Clusters, Workload};
 
 /// How long faults are injected by default.
@@ -36,7 +37,7 @@ struct Judged {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
-    lacks: BTreeSet<String>,
+    scripts: LeftOut,
     warnings: BTreeMap<&'static str, String>,
 }
 
@@ -48,8 +49,7 @@ struct Totals {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
-    /// What every cluster has lacked.
-    lacks: BTreeSet<String>,
+    scripts: LeftOut,
     /// One for each clause, and for each kind of cycle.
     warnings: BTreeMap<&'static str, String>,
     /// Why a cluster did not start.
@@ -137,8 +137,8 @@ pub(super) fn run<W: Workload>(
 
 impl Totals {
     fn add(&mut self, number: u64, judged: Judged) {
-        let Judged { report, nodes, operations, faults, notes, lacks, warnings } = judged;
-        self.lacks = if self.sizes.is_empty() { lacks } else { &self.lacks & &lacks };
+        let Judged { report, nodes, operations, faults, notes, scripts, warnings } = judged;
+        self.scripts.merge(scripts);
         self.sizes.push((number, nodes));
         self.operations += operations;
         self.faults += faults;
@@ -167,7 +167,8 @@ impl Totals {
         self.report.title =
             format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
         self.report.notes.extend(self.warnings.into_values());
-        self.report.notes.extend(&self.notes | &self.lacks);
+        self.report.notes.extend(self.notes);
+        self.report.notes.extend(self.scripts.notes());
         Ok(self.report)
     }
 }
@@ -189,7 +190,7 @@ impl Judge<'_> {
             operations: played.history.len() - played.faults,
             faults: played.faults,
             notes: played.notes,
-            lacks: played.lacks,
+            scripts: played.scripts,
             warnings: findings
                 .warnings
                 .iter()
@@ -315,19 +316,4 @@ fn write(history: &History, file: File) -> io::Result<()> {
     let mut out = BufWriter::new(file);
     history.write(&mut out)?;
     out.flush()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn report_names_only_what_every_cluster_lacked() {
-        let mut totals = Totals::default();
-        for (number, lacks) in (0..).zip([["voters", "kills"], ["kills", "one node"]]) {
-            let ((report, notes, warnings), lacks) = (Default::default(), lacks.map(str::to_owned).into());
-            totals.add(number, Judged { report, nodes: 3, operations: 1, faults: 1, notes, lacks, warnings });
-        }
-        assert_eq!(totals.finish().expect("a report").notes, ["kills"]);
-    }
 }

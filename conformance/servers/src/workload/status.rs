@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::Requirement;
 use super::recorder::lock;
+use super::scripts::LeftOut;
 
 #[derive(Debug, Default)]
 struct Status {
@@ -22,7 +23,7 @@ struct Shared {
     /// The clients that have ever succeeded, also those that have ended.
     served: BTreeSet<String>,
     notes: BTreeSet<String>,
-    lacks: BTreeSet<String>,
+    scripts: LeftOut,
     warnings: Vec<Anomaly>,
     violated: Vec<(Requirement, String)>,
     panic: Option<String>,
@@ -86,13 +87,13 @@ impl Statuses {
         self.note(format!("left out: {what}"));
     }
 
-    /// Like [`Self::leave_out`], unless another cluster of the run has it.
-    pub(super) fn lack(&self, what: String) {
-        lock(&self.0).lacks.insert(format!("left out: {what}"));
+    /// See [`LeftOut::record`].
+    pub(super) fn record_script(&self, script: &str, reason: Option<String>) {
+        lock(&self.0).scripts.record(script, reason);
     }
 
-    pub(super) fn lacks(&self) -> BTreeSet<String> {
-        lock(&self.0).lacks.clone()
+    pub(super) fn scripts(&self) -> LeftOut {
+        lock(&self.0).scripts.clone()
     }
 
     /// Adds a line to the report.

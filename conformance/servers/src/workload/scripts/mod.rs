@@ -7,6 +7,7 @@
 //! failure that repeats is a violation.
 
 mod attempt;
+mod left_out;
 mod stages;
 
 use std::pin::Pin;
@@ -16,6 +17,7 @@ use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
 pub(super) use attempt::{Attempt, End, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
+pub(super) use left_out::LeftOut;
 
 /// A violation takes the same wrong response this often, or this many waits in vain.
 const WRONG_RESPONSES: usize = 3;
@@ -91,15 +93,16 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             let progress = std::mem::take(&mut *lock(&script.progress));
             let found = match progress.end {
                 Some(Ok(())) => {
+                    statuses.record_script(&script.name, None);
                     script.last.inspect(|last| statuses.note(format!("passed at the next attempt: {last}")));
                     continue;
                 }
                 Some(Err(End::Unsupported(why))) => {
-                    statuses.leave_out(format!("some scripts ({why})"));
+                    statuses.record_script(&script.name, Some(why));
                     continue;
                 }
                 Some(Err(End::NotDrawn(what))) => {
-                    statuses.lack(format!("some scripts (no cluster had {what})"));
+                    statuses.record_script(&script.name, Some(format!("a cluster with {what} is needed")));
                     continue;
                 }
                 Some(Err(End::Wrong { step, found })) => {
@@ -119,7 +122,10 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             let repeats = script.wrong.iter().filter(|step| Some(*step) == script.wrong.last()).count();
             // The others go on, since the user may have accepted this failure.
             match repeats == WRONG_RESPONSES || script.waits_in_vain == WAITS_IN_VAIN {
-                true => statuses.violate(script.requirement, found),
+                true => {
+                    statuses.record_script(&script.name, None);
+                    statuses.violate(script.requirement, found);
+                }
                 false => {
                     script.last = Some(found);
                     all.push(script);

@@ -41,6 +41,7 @@ impl ZooKeeper {
     /// No fault is in effect before or after.
     pub(super) async fn change_quorums(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         if !self.has_reports || !nemesis.can(Capability::Processes) {
+            self.context.statuses.leave_out("random quorums, which need kills and `srvr`".to_owned());
             return Ok(());
         }
         let (all, share) = (nemesis.all(), if self.context.voters < 3 { 4 } else { 1 });

@@ -6,6 +6,7 @@ use highwater_wire::messages::{DeleteRecordsRequest, FetchRequest, ProduceReques
 
 use super::records::{BY_NAME, batch_counts, batch_of};
 use super::script::{LONG_MS, Script};
+use super::topics::NO_ROLL_BY_AGE;
 use super::transactions::Producer;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
@@ -28,7 +29,7 @@ fn waiting(s: &Script, offsets: &[i64], min_bytes: i32) -> FetchRequest {
 pub(super) async fn summed_fetch(s: &mut Script) -> Step {
     let mut topic = s.assigned_topic(vec![s.broker_ids()[..1].to_vec(); 2]);
     // A new segment would end the wait.
-    topic.configs = s.topic(1, 1, &[("segment.ms", "864000000")]).configs;
+    topic.configs = s.topic(1, 1, &[NO_ROLL_BY_AGE]).configs;
     s.create_as(topic).await?;
     for index in [0, 1] {
         s.partition.index = index;

@@ -5,7 +5,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::FindCoordinatorRequest;
 
 use super::script::Script;
-use super::topics::PREFERRED;
+use super::topics::{NO_ROLL_BY_AGE, PREFERRED};
 use crate::workload::kafka::view;
 use crate::workload::scripts::{End, Step, eventually};
 
@@ -21,7 +21,7 @@ impl Script {
     /// Creates the script's topic, with one partition on these nodes. The first leads.
     pub(super) async fn create_replicas(&mut self, nodes: &[Node], config: &[(&str, &str)]) -> Step {
         let mut topic = self.assigned_topic(vec![nodes.iter().map(|node| self.id_of(*node)).collect()]);
-        topic.configs = self.topic(1, 1, &[config, &[("segment.ms", "864000000")]].concat()).configs;
+        topic.configs = self.topic(1, 1, &[config, &[NO_ROLL_BY_AGE]].concat()).configs;
         self.create_as(topic).await
     }
 

@@ -45,6 +45,8 @@ pub(super) fn creating(topic: CreatableTopic) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false }
 }
 
+pub(super) const NO_ROLL_BY_AGE: (&str, &str) = ("segment.ms", "864000000");
+
 impl Script {
     pub(super) fn broker_ids(&self) -> Vec<i32> {
         self.client.shared.context.ids.values().copied().collect()
@@ -100,7 +102,7 @@ impl Script {
     /// Creates the script's topic, with one replicated partition whose segments never roll by age.
     pub(super) async fn create(&mut self, config: &[(&str, &str)]) -> Step {
         let replicas = lock(&self.client.shared.view).replication_factor() as i16;
-        self.create_as(self.topic(1, replicas, &[config, &[("segment.ms", "864000000")]].concat())).await
+        self.create_as(self.topic(1, replicas, &[config, &[NO_ROLL_BY_AGE]].concat())).await
     }
 
     /// Creates the script's topic, with one partition on each of these brokers.

@@ -4,7 +4,6 @@ use fastrand::Rng;
 use highwater_conformance_history::kafka::Producer;
 use highwater_conformance_history::operation::Node;
 use highwater_core::batch::{BatchBuilder, Codec};
-use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::messages::{ProduceRequest, WriteTxnMarkersRequest};
 use highwater_wire::{ErrorCode, Str};
 
@@ -64,8 +63,12 @@ impl Log {
 
     /// Their coordinators never hear of an end: the script writes the markers, so it knows their offsets.
     pub(super) async fn add_transactions(&mut self, s: &mut Script) -> Step {
-        let has_them = s.client.shared.support().version_2;
-        for name in ["a", "b"].into_iter().filter(|_| has_them) {
+        if !s.client.shared.support().version_2 {
+            let what = "transactions in the scripts about logs, which need transaction.version 2";
+            s.client.shared.context.statuses.leave_out(what.to_owned());
+            return Ok(());
+        }
+        for name in ["a", "b"] {
             let mut own = s.other(name);
             let it = transactions::Producer::new(&mut own, false, LONG_MS).await?;
             own.ok("a partition", it.add(&own)).await?;
@@ -182,12 +185,7 @@ impl Log {
 }
 
 fn marker(s: &Script, producer: &Producer, transaction_result: bool) -> WriteTxnMarkersRequest {
-    let marker = WritableTxnMarker {
-        producer_id: producer.id,
-        producer_epoch: producer.epoch,
-        transaction_result,
-        topics: vec![WritableTxnMarkerTopic { name: s.name.clone(), partition_indexes: vec![0] }],
-        ..Default::default()
-    };
-    WriteTxnMarkersRequest { markers: vec![marker] }
+    let mut request = s.abort_marker((producer.id, producer.epoch), 0);
+    request.markers[0].transaction_result = transaction_result;
+    request
 }
