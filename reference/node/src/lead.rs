@@ -19,6 +19,9 @@ use crate::ports::{Fatal, Ports};
 use crate::room::{ByteBudget, FetchReads};
 use crate::throttle::fetch_wait;
 
+/// A response counts as full once this many partitions were left out of it.
+const LEFT_OUT_MAX: usize = 32;
+
 /// The current responses for a session's queued partitions.
 struct SessionResponses {
     parts: Vec<Part>,
@@ -143,7 +146,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// Evaluates each queued partition once.
+    /// Evaluates each queued partition once, but no deferred one after the response is full.
     fn look_at_line(
         &mut self,
         ports: &mut Ports,
@@ -155,14 +158,37 @@ impl<D: Disk> Broker<D> {
         let reader = Reader::Replica { id: follower, broker_epoch };
         let mut room = ByteBudget::new(limits.max_bytes, self.reads.take_session(follower));
         let mut unsent = FetchReads::new();
-        let mut behind = None;
-        while let Some(next) = self.sessions.next_in_line(follower, behind) {
+        // The reads that were sent make way for others.
+        room.reads.retain(|(id, offset), _| {
+            self.sessions.wanted(follower, *id).is_some_and(|it| it.offset == *offset)
+        });
+        let (mut behind, mut left_out) = (None, 0);
+        // Stalled reads alone do not fill a response, or they would hold up the partitions of other disks.
+        let is_full = |room: &ByteBudget, left_out| {
+            left_out >= LEFT_OUT_MAX && (room.total > 0 || !room.begun.is_empty())
+        };
+        while let Some(next) = self.sessions.next_in_line(follower, behind, is_full(&room, left_out)) {
             behind = Some(next.place);
             let id = next.partition;
             let part = FetchPartition { partition: id, fetch: next.fetch, max_bytes: next.max_bytes };
             let (seen, end) = self.look(ports, image, (reader, true), &part, &mut room)?;
             let says = seen.answer.error.is_some() || seen.answer.diverging.is_some();
             let in_isr = self.replicas.get(&id).is_some_and(|replica| replica.core.isr().contains(&follower));
+            let is_left_out = !in_isr
+                && end.is_some()
+                && seen.records.is_empty()
+                && !room.reads.contains_key(&(id, next.fetch.offset))
+                && !self
+                    .throttles
+                    .leader
+                    .is_some_and(|_| self.replicas[&id].throttles(id, reader, next.fetch.offset));
+            if is_left_out != next.is_deferred {
+                self.sessions.set_deferred(follower, id, is_left_out);
+            }
+            if is_left_out {
+                self.watch(follower, id);
+                left_out += 1;
+            }
             looked.says |= says;
             looked.bytes += seen.records.len() as u64;
             let estimate = fetching::estimate(&part, &seen, end, seen.records.len());

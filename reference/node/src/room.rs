@@ -78,6 +78,7 @@ impl ByteBudget {
         let max = self.left.min(part.max_bytes as usize);
         let mut limits = ReadLimits::new(to, max.max(1));
         limits.takes_range = self.takes_ranges;
+        limits.at_least_one = self.total == 0;
         let records = match kept(max) {
             Some(bytes) => Some(Records::Bytes(bytes)),
             None => self.read_or_queue(log, part, from, limits)?,

@@ -20,6 +20,9 @@
 //! diverging logs), and as long as the follower is outside the ISR, since any fetch may let it join. A
 //! partition that returned records moves to the back of the queue, so that none starves.
 //!
+//! A follower outside the ISR may lag in far more partitions than a response can take. Those that were left out are
+//! `deferred`: they keep their places in the queue, but a fetch whose response is full skips them, unless they change.
+//!
 //! | a session fetch that | is |
 //! |---|---|
 //! | finds an error, diverging logs, or enough bytes | answered at once |
@@ -107,6 +110,8 @@ struct Session {
     limits: Limits,
     held: BTreeMap<TopicPartition, Held>,
     line: BTreeMap<u64, TopicPartition>,
+    /// The rest of the queue. These partitions are watched.
+    deferred: BTreeMap<u64, TopicPartition>,
     next_place: u64,
     /// The partitions that the last response reported as unknown, and that were then removed.
     dropped: BTreeSet<TopicPartition>,
@@ -135,6 +140,7 @@ pub(crate) struct QueuedFetch {
     pub(crate) fetch: PartitionFetch,
     /// The maximum bytes to return.
     pub(crate) max_bytes: u32,
+    pub(crate) is_deferred: bool,
 }
 
 impl Session {
@@ -145,6 +151,7 @@ impl Session {
             limits: Limits { min_bytes: 0, max_bytes: 0 },
             held: BTreeMap::new(),
             line: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             next_place: 0,
             dropped: BTreeSet::new(),
             used: now,
@@ -173,11 +180,15 @@ impl Session {
     fn forget(&mut self, partition: TopicPartition) {
         if let Some(place) = self.held.remove(&partition).and_then(|held| held.place) {
             self.line.remove(&place);
+            self.deferred.remove(&place);
         }
     }
 
     /// Adds a partition of the session to the back of the queue, unless it is already queued.
     fn put_in_line(&mut self, partition: TopicPartition) {
+        if !self.deferred.is_empty() {
+            self.set_deferred(partition, false);
+        }
         if let Some(held) = self.held.get_mut(&partition)
             && held.place.is_none()
         {
@@ -185,6 +196,12 @@ impl Session {
             self.line.insert(self.next_place, partition);
             self.next_place += 1;
         }
+    }
+
+    fn set_deferred(&mut self, partition: TopicPartition, is_deferred: bool) {
+        let Self { held, line, deferred, .. } = self;
+        let (from, to) = if is_deferred { (line, deferred) } else { (deferred, line) };
+        to.extend(held.get(&partition).and_then(|held| from.remove_entry(&held.place?)));
     }
 
     fn take_out_of_line(&mut self, partition: TopicPartition) {
@@ -310,17 +327,31 @@ impl Sessions {
     }
 
     /// The next queued partition after position `behind`.
-    pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<QueuedFetch> {
+    pub(crate) fn next_in_line(
+        &self,
+        follower: NodeId,
+        behind: Option<u64>,
+        skips_deferred: bool,
+    ) -> Option<QueuedFetch> {
         let session = self.by_follower.get(&follower)?;
         let from = behind.map_or(0, |place| place + 1);
-        let (place, partition) = session.line.range(from..).next()?;
+        let deferred = session.deferred.range(from..).next().filter(|_| !skips_deferred);
+        let (place, partition) = session.line.range(from..).next().into_iter().chain(deferred).min()?;
         let held = session.held.get(partition)?;
         Some(QueuedFetch {
             place: *place,
             partition: *partition,
             fetch: held.fetch,
             max_bytes: held.max_bytes,
+            is_deferred: deferred == Some((place, partition)),
         })
+    }
+
+    /// Records whether a queued partition waits only for room in a response.
+    pub(crate) fn set_deferred(&mut self, follower: NodeId, partition: TopicPartition, is_deferred: bool) {
+        if let Some(session) = self.by_follower.get_mut(&follower) {
+            session.set_deferred(partition, is_deferred);
+        }
     }
 
     /// The follower's fetch position for a partition.

@@ -218,6 +218,21 @@ fn follower_that_waits_for_one_partition_gets_the_others() {
 }
 
 #[test]
+fn follower_catches_up_in_more_cold_partitions_than_can_be_read_at_once() {
+    let mut cluster = cluster(3, |_| {});
+    let partitions = cluster.create_topic_with(1, "t", &[&[1, 2][..]; 400], &[]);
+    cluster.run_for(SECOND);
+    cluster.kill(2);
+    cluster.run_until_isr(partitions[0], &[1]);
+    partitions.iter().for_each(|partition| cluster.commit(1, *partition, "a"));
+    evict(&cluster, 1);
+    cluster.unread = Some((1, "t-0"));
+    cluster.restart(2).expect("it starts");
+    partitions[1..].iter().for_each(|partition| cluster.run_until_isr(*partition, &[1, 2]));
+    assert_eq!(cluster.replica(2, partitions[0]).log.end(), 0);
+}
+
+#[test]
 fn quorum_goes_on_while_a_follower_waits_for_old_metadata() {
     for takes_snapshots in [false, true] {
         let mut cluster = cluster(3, |config| {

@@ -388,3 +388,24 @@ fn fetches_of_a_session_add_up_to_a_full_one() {
         cluster.assert_same_log(partition, 1, 3);
     }
 }
+
+#[test]
+fn follower_catches_up_with_reads_in_proportion_to_its_partitions() {
+    let reads = |count| {
+        // A response has room for seven batches and a bit.
+        let (mut cluster, partitions) =
+            with_partitions(count, |config| config.replica_fetch_response_max_bytes = 500);
+        cluster.kill(2);
+        cluster.run_until_isr(partitions[0], &[1, 3]);
+        partitions.iter().for_each(|partition| cluster.commit(1, *partition, "a"));
+        let before = cluster.disks[&NodeId(1)].operations().reads;
+        cluster.restart(2).expect("the disk is sound");
+        for partition in partitions {
+            cluster.run_until_isr(partition, &[1, 2, 3]);
+            assert_eq!(cluster.replica(2, partition).log.end(), 1);
+        }
+        cluster.disks[&NodeId(1)].operations().reads - before
+    };
+    let (few, many) = (reads(100), reads(400));
+    assert!(many < 6 * few, "{few} reads for 100 partitions, {many} for 400");
+}
