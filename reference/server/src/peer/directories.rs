@@ -28,14 +28,18 @@ const REPLICAS_MAX: usize = 2250;
 
 /// Runs until the node stops.
 pub(crate) async fn keep_assigned(context: Arc<Context>) {
-    let mut checked = None;
+    let (mut checked, mut settled) = (None, None);
     loop {
         tokio::time::sleep(INTERVAL).await;
         let found = context.node.look(move |node| {
             let applied = (node.metadata_applied(), node.disk().placements());
-            (applied, (checked != Some(applied)).then(|| request(node)).flatten())
+            if checked == Some(applied) || settled.is_some() && settled == node.broker_epoch() {
+                return (applied, settled, None);
+            }
+            (applied, settled_epoch(node), request(node))
         });
-        let Ok((applied, request)) = found.await else { return };
+        let Ok((applied, epoch, request)) = found.await else { return };
+        settled = epoch;
         let Some((controller, request)) = request else {
             checked = Some(applied);
             continue;
@@ -49,6 +53,18 @@ pub(crate) async fn keep_assigned(context: Arc<Context>) {
         };
         tracing::info!("the controller did not record the directory of some replicas: {why}");
     }
+}
+
+/// The broker's epoch, if it has one directory and no replica is recorded elsewhere. The controller assigns new replicas to that
+/// directory, so they need not be checked again in this epoch.
+fn settled_epoch(node: &Node<RealDisk>) -> Option<i64> {
+    let (me, image) = (node.id(), node.image());
+    let broker = image.broker(me).filter(|broker| broker.directories.len() == 1)?;
+    let partitions = image.hosted_by(me).filter_map(|(topic, index)| image.registration(topic, index));
+    let mut replicas = partitions.flat_map(|it| it.state.replicas.iter().zip(&it.directories));
+    replicas
+        .all(|(id, directory)| *id != me || directory_id::is_online(*directory, &broker.directories))
+        .then_some(broker.epoch)
 }
 
 /// The request that is due, if any, and the controller to send it to.
