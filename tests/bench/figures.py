@@ -89,6 +89,7 @@ class Figures:
             if system == HIGHWATER:
                 columns["ratio"] = [ratio(row, self.theirs) for row in rows.values()]
         columns["ratio to the limit"] = [ratio(row, "limit") for row in rows.values()]
+        columns["limit with five batches in flight"] = [spread(row.get("window", [])) for row in rows.values()]
         filled = [[heading, *cells] for heading, cells in columns.items() if any(cells)]
         head, *lines = (f"| {' | '.join(cells)} |" for cells in zip(*filled))
         return "\n".join([head, "|---" * len(filled) + "|", *lines])

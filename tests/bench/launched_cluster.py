@@ -149,18 +149,19 @@ class LaunchedCluster(Launched):
     def wait_in_sync(self, topics: dict[str, int], live: int = 3) -> None:
         """Waits until all live brokers report a leader and `live` in-sync replicas for each partition."""
 
-        def is_there(node: kafka_wire.Node) -> bool:
-            _, found = node.metadata(list(topics))
-            states = [state for topic in topics for state in found[topic].values()]
-            return len(states) == sum(topics.values()) and all(leader > 0 and len(isr) >= live for leader, isr in states)
+        def is_there(node: kafka_wire.Node, topic: str) -> bool:
+            states = node.metadata([topic])[1][topic].values()
+            return len(states) == topics[topic] and all(leader > 0 and len(isr) >= live for leader, isr in states)
 
         deadline = time.monotonic() + 3 * WAIT_TIMEOUT_S
         for node in self.pids:
             connection = self.connect(node, deadline)
-            while not is_there(connection):
-                if time.monotonic() > deadline:
-                    fail(f"{self.name}: not all of {topics} are in sync on node {node}")
-                time.sleep(0.02)
+            # Polling all topics at once would load the servers in proportion to the square of their number.
+            for topic in topics:
+                while not is_there(connection, topic):
+                    if time.monotonic() > deadline:
+                        fail(f"{self.name}: {topic} is not in sync on node {node}")
+                    time.sleep(0.02)
             connection.close()
 
 

@@ -7,6 +7,7 @@ It fails if something does not work, never because something is slow. specs/benc
 # mypy: allow-untyped-calls
 
 import argparse
+import os
 import resource
 import shutil
 import struct
@@ -69,8 +70,11 @@ def partitions(run: Run) -> None:
                 cluster.create(topic, count)
             cluster.wait_in_sync(topics)
             produce()
-        with run.timed("three more records to each", cluster):
-            for _ in range(3):
+        # The kernel would write back only the larger size's files during the next step.
+        os.sync()
+        produce()
+        with run.timed("five more records to each", cluster):
+            for _ in range(5):
                 produce()
         run.note("memory of a node, MB", cluster.memory_mb())
         cluster.wait_in_sync(topics)

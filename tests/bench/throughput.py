@@ -31,13 +31,15 @@ class Workload:
     options: tuple[str, ...] = ()
     is_kcat: bool = False
     is_tls: bool = False
+    # Whether so little is in flight that the nodes wait for each other.
+    has_small_window: bool = False
 
 
-BASE, KCAT = Workload("base"), Workload("kcat", is_kcat=True)
+BASE, KCAT = Workload("base", has_small_window=True), Workload("kcat", is_kcat=True)
 VARIED = [
     Workload("100 partitions", ("-partitions=100",)),
     Workload("100 clients", ("-clients=100",)),
-    Workload("16 kB records", ("-record-bytes=16000",)),
+    Workload("16 kB records", ("-record-bytes=16000",), has_small_window=True),
     Workload("1 MB batches", ("-batch-bytes=1000000",)),
 ]
 TLS, KCAT_TLS = Workload("TLS", is_tls=True), Workload("kcat, TLS", is_kcat=True, is_tls=True)
@@ -140,12 +142,17 @@ class Throughput:
                 return
         note("the servers are still busy")
 
+    def prepare(self) -> None:
+        self.settle()
+        # A virtual machine returns free pages to its host within seconds. Their next use costs a fault there, which no system should pay for.
+        self.clients.copy(f"-megabytes={2 * self.clients.megabytes}", "-seconds=10")
+
     def play(self, cluster: LaunchedCluster, workload: Workload, is_measured: bool) -> None:
         if cluster.name == "kfake" and workload.is_tls:
             return
         with self.figures.attempt(f"{cluster.name}, {workload.name}"):
             if is_measured:
-                self.settle()
+                self.prepare()
             clients = self.clients if is_measured else self.clients.longer()
             for step, result in clients.play(cluster, workload, self.plan[workload]).items():
                 if cluster.name == "kafka" and workload in (BASE, TLS):
@@ -176,14 +183,14 @@ class Throughput:
         for turn in range(turns):
             note(f"turn {turn + 1} of {turns}")
             os.sync()
-            # In a virtual machine the first use of a page costs a fault on the host, which no system should pay for.
-            self.clients.copy(f"-megabytes={2 * self.clients.megabytes}", "-seconds=10")
             for place, workload in enumerate(self.plan):
                 for cluster in self.in_order(turn + place):
                     self.play(cluster, workload, is_measured=True)
                 if not (workload.is_kcat or workload.is_tls):
-                    self.settle()
+                    self.prepare()
                     self.add("limit", f"{workload.name}, {ALL}", self.clients.copy(*workload.options))
+                    if workload.has_small_window:
+                        self.add("window", f"{workload.name}, {ALL}", self.clients.copy(*workload.options, "-window"))
 
     def latency(self, turns: int, rate: int | None) -> None:
         """The base workload at a fixed rate: by default, half of what the slowest system reached."""

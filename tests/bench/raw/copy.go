@@ -12,7 +12,7 @@ import (
 )
 
 // Large enough to make system calls rare, and small enough for the processor's cache.
-const chunkBytes = 256 << 10
+var chunkBytes = 256 << 10
 
 func loopback() (sender, receiver *socket) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
@@ -23,7 +23,7 @@ func loopback() (sender, receiver *socket) {
 // replicate appends a stream to a file, and passes it on from the page cache.
 func replicate(from *socket, file *os.File, followers ...*socket) {
 	buffer := make([]byte, chunkBytes)
-	for offset, count := int64(0), chunkBytes; count == chunkBytes; offset += chunkBytes {
+	for offset, count := int64(0), chunkBytes; count == chunkBytes; offset += int64(count) {
 		var err error
 		if count, err = io.ReadFull(from, buffer); err != io.EOF && err != io.ErrUnexpectedEOF {
 			check(err)
@@ -31,6 +31,12 @@ func replicate(from *socket, file *os.File, followers ...*socket) {
 		must(file.Write(buffer[:count]))
 		for _, follower := range followers {
 			follower.sendFile(file, offset, count)
+		}
+		if *window && count > 0 {
+			for _, follower := range followers {
+				follower.discard(1)
+			}
+			must(from.Write(buffer[:1]))
 		}
 	}
 	for _, follower := range followers {
@@ -41,6 +47,9 @@ func replicate(from *socket, file *os.File, followers ...*socket) {
 func copyToFiles() figures {
 	batch, count := prepareBatch()
 	batches := max(1, chunkBytes/len(batch))
+	if *window {
+		batches, chunkBytes = *inFlight, *inFlight*len(batch)
+	}
 	chunk := slices.Repeat(batch, batches)
 	var to, from [3]*socket
 	var files [3]*os.File
@@ -57,6 +66,9 @@ func copyToFiles() figures {
 	group.Go(func() { replicate(from[2], files[2]) })
 	for !m.isOver(time.Now()) {
 		m.add(batches*count, must(to[0].Write(chunk)))
+		if *window {
+			to[0].discard(1)
+		}
 	}
 	check(to[0].Close())
 	group.Wait()

@@ -38,6 +38,7 @@ var (
 	trusted      = flag.String("tls", "", "use TLS, and trust the certificates in this PEM file")
 	pids         = flag.String("pids", "", "PID,... of the servers, to report their CPU time")
 	directory    = flag.String("directory", os.TempDir(), "copy: where the three files are")
+	window       = flag.Bool("window", false, "copy: send -in-flight batches at a time, and wait until all three files have them")
 )
 
 func fail(format string, arguments ...any) {
