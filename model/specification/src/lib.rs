@@ -5,6 +5,8 @@
 
 #[doc(hidden)]
 pub mod check;
+#[doc(hidden)]
+pub mod collections;
 mod compaction;
 mod explain;
 mod groups;

@@ -9,11 +9,10 @@
 pub(crate) mod command;
 mod story;
 
-use std::collections::BTreeSet;
-
 use stateright::{Model, Property};
 
 use crate::check::Specification;
+use crate::collections::{List, Set};
 use crate::isr::{BrokerId, Offset};
 use crate::require;
 
@@ -41,13 +40,13 @@ pub(crate) struct State {
 pub(crate) struct Replica {
     role: Role,
     /// `None` is an offset that compaction has removed.
-    log: Vec<Option<Record>>,
+    log: List<Option<Record>>,
     /// The offset of its last fetch in this leader epoch, which the leader remembers.
     fetch_offset: Option<Offset>,
     /// This process has copied its whole log in this leader epoch.
     copied_in_epoch: bool,
     /// For the properties: where it copied a gap in place of a tombstone, while it had a value.
-    missed_tombstones: BTreeSet<Offset>,
+    missed_tombstones: Set<Offset>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

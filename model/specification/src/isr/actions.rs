@@ -1,7 +1,5 @@
 //! Lists the initial state, the actions and the properties for Stateright.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use highwater_stateright::story::Story;
 use stateright::{Model, Property};
 
@@ -10,6 +8,7 @@ use super::{
     story, symmetry, weights,
 };
 use crate::check::Specification;
+use crate::collections::{BitSet, List, Map};
 
 /// A step. Most have a function of the same name in the specification.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -17,10 +16,10 @@ pub enum Action {
     Produce(BrokerId),
     LoseProduce,
     SendFetch(BrokerId),
-    ShrinkIsr { leader: BrokerId, lagging: BTreeSet<BrokerId> },
+    ShrinkIsr { leader: BrokerId, lagging: BitSet<BrokerId> },
     ExpandIsr { leader: BrokerId, follower: BrokerId },
     ChangeMinIsr(usize),
-    Reassign(BTreeSet<BrokerId>),
+    Reassign(BitSet<BrokerId>),
     CompleteReassignment { leader: BrokerId },
     CancelReassignment { leader: Option<BrokerId> },
     DeleteReplica(BrokerId),
@@ -101,9 +100,13 @@ impl Isr {
             committed.is_some_and(|record| record.leader_epoch > 1)
         });
         let zombie =
-            sometimes("zombie", |_, state| state.brokers.iter().filter_map(Broker::leader).count() > 1);
+            sometimes("zombie", |_, state| state.brokers.iter().filter_map(|one| one.leader()).count() > 1);
         let pending = sometimes("pending", |_, state| {
-            state.brokers.iter().filter_map(Broker::leader).any(|leader| *leader.maximal_isr() != leader.isr)
+            state
+                .brokers
+                .iter()
+                .filter_map(|one| one.leader())
+                .any(|leader| *leader.maximal_isr() != leader.isr)
         });
         let elr = sometimes("elr", |_, state| !state.controller.elr.is_empty());
         let removed = sometimes("removed", |_, state| {
@@ -135,13 +138,14 @@ fn remove(mut state: State, message: &Message) -> Option<State> {
     Some(state)
 }
 
-fn nonempty_subsets(ids: impl Iterator<Item = BrokerId>) -> Vec<BTreeSet<BrokerId>> {
-    let mut subsets: Vec<BTreeSet<_>> = Vec::new();
+fn nonempty_subsets(ids: impl Iterator<Item = BrokerId>) -> List<BitSet<BrokerId>> {
+    let mut subsets = List::<BitSet<_>>::new();
     for id in ids {
-        let without = subsets.len();
-        subsets.extend_from_within(..);
-        subsets.push(BTreeSet::new());
-        subsets[without..].iter_mut().for_each(|subset| subset.extend([id]));
+        let only = BitSet::from([id]);
+        for without in 0..subsets.len() {
+            subsets.push(&subsets[without] | &only);
+        }
+        subsets.push(only);
     }
     subsets
 }
@@ -155,9 +159,9 @@ impl Model for Isr {
         let (nodes, replicas) = (self.bounds.nodes, self.bounds.nodes - self.bounds.spare);
         let follower = Broker {
             role: Role::Follower { leader: 0, leader_epoch: 1, compares_logs: true },
-            log: Vec::new(),
+            log: List::new(),
             high_watermark: 0,
-            followers: BTreeMap::new(),
+            followers: Map::new(),
             unclean: false,
         };
         let controller = Controller {
@@ -166,11 +170,11 @@ impl Model for Isr {
             isr: (0..replicas).collect(),
             unassigned: (replicas..nodes).collect(),
             min_isr: if self.without(Rule::MinIsr) { 1 } else { self.bounds.min_isr },
-            broker_epochs: vec![1; nodes],
+            broker_epochs: (0..nodes).map(|_| 1).collect(),
             ..Controller::default()
         };
-        let mut brokers = vec![follower.clone(); replicas];
-        brokers.resize(nodes, Broker { role: Role::Unattached, ..follower });
+        let mut brokers = vec![follower.clone().into(); replicas];
+        brokers.resize(nodes, Broker { role: Role::Unattached, ..follower }.into());
         let state = State { brokers, controller, messages: Vec::new(), history: History::default() };
         Vec::from_iter(self.make_leader(&state, 0))
     }

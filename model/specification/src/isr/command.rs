@@ -2,10 +2,14 @@
 
 use clap::value_parser;
 
-use super::{Bounds, Isr, Rule, Settings};
+use super::{Bounds, BrokerId, Isr, Rule, Settings};
 use crate::check::{Outcome, Search, usage};
+use crate::collections::BitSet;
 use crate::explain::{self, Switchable};
 use crate::options::RuleSet;
+
+const NODES_MAX: usize = 16;
+const _: () = assert!(NODES_MAX <= BitSet::<BrokerId>::CAPACITY);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -30,7 +34,7 @@ pub(crate) struct Options {
 #[command(next_help_heading = "Bounds")]
 struct GivenBounds {
     /// Brokers
-    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=16))]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=NODES_MAX as i64))]
     nodes: Option<u8>,
     /// min.insync.replicas at the start
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]

@@ -21,13 +21,14 @@ mod story;
 mod symmetry;
 mod weights;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 pub use actions::Action;
 pub use bounds::Bounds;
 use queries::{end_of_epoch, values};
 pub use rules::{Acks, Rule, Settings};
 
+use crate::collections::{BitSet, List, Map, Set, Shared};
 use crate::require;
 
 /// The model. The default has Highwater's rules and clean elections.
@@ -42,6 +43,8 @@ pub struct Isr {
 
 // ---- State ----
 
+// Read `List` as `Vec`, and `Shared<T>` as `T`. A number in a collection's type is a size hint, and no bound.
+
 pub type BrokerId = usize;
 pub type Epoch = u8;
 pub type Offset = usize;
@@ -50,7 +53,7 @@ pub type Value = u8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct State {
-    pub brokers: Vec<Broker>,
+    pub brokers: Vec<Shared<Broker>>,
     pub controller: Controller,
     /// In flight, sorted. They arrive in any order, or never.
     pub messages: Vec<Message>,
@@ -60,15 +63,15 @@ pub struct State {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Broker {
     pub role: Role,
-    pub log: Vec<Record>,
+    pub log: List<Record>,
     pub high_watermark: Offset,
     /// The last fetch of each follower. Empty unless it leads.
-    pub followers: BTreeMap<BrokerId, FollowerState>,
+    pub followers: Map<BrokerId, FollowerState>,
     /// It has crashed, and has not rejoined the ISR since.
     pub unclean: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Record {
     pub leader_epoch: Epoch,
     pub value: Value,
@@ -88,17 +91,17 @@ pub struct Leader {
     pub leader_epoch: Epoch,
     pub epoch_start_offset: Offset,
     pub partition_epoch: Epoch,
-    pub isr: BTreeSet<BrokerId>,
+    pub isr: BitSet<BrokerId>,
     /// The ISR that it has proposed, until it knows the outcome.
-    pub pending_isr: Option<BTreeSet<BrokerId>>,
+    pub pending_isr: Option<BitSet<BrokerId>>,
     pub min_isr: usize,
     /// Under Kafka's rules only: `partition_epoch` came in a response, and the metadata will repeat it.
     pub ahead_of_metadata: bool,
     /// Under Kafka's rules only: the epochs of the brokers that its metadata shows as unfenced.
-    pub alive_broker_epochs: BTreeMap<BrokerId, Epoch>,
+    pub alive_broker_epochs: Map<BrokerId, Epoch>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FollowerState {
     pub log_end_offset: Offset,
     pub broker_epoch: Epoch,
@@ -111,26 +114,26 @@ pub struct Controller {
     pub leader_epoch: Epoch,
     /// Grows with every change to the partition.
     pub partition_epoch: Epoch,
-    pub isr: BTreeSet<BrokerId>,
+    pub isr: BitSet<BrokerId>,
     /// The eligible leader replicas. They have left the ISR, but nothing was committed since.
-    pub elr: BTreeSet<BrokerId>,
+    pub elr: BitSet<BrokerId>,
     pub last_known_leader: Option<BrokerId>,
     /// `min.insync.replicas`.
     pub min_isr: usize,
-    pub fenced: BTreeSet<BrokerId>,
-    pub broker_epochs: Vec<Epoch>,
+    pub fenced: BitSet<BrokerId>,
+    pub broker_epochs: List<Epoch>,
     /// The brokers that are not replicas.
-    pub unassigned: BTreeSet<BrokerId>,
+    pub unassigned: BitSet<BrokerId>,
     /// The replicas that a reassignment has added, and those that it will remove.
-    pub adding: BTreeSet<BrokerId>,
-    pub removing: BTreeSet<BrokerId>,
+    pub adding: BitSet<BrokerId>,
+    pub removing: BitSet<BrokerId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Message {
     Fetch { fetch: Fetch, last_fetched_epoch: Epoch, compares_logs: bool },
     FetchResponse { fetch: Fetch, fetched: Fetched, high_watermark: Offset },
-    AlterPartition { proposal: Proposal, broker_epochs: BTreeMap<BrokerId, Epoch> },
+    AlterPartition { proposal: Proposal, broker_epochs: Map<BrokerId, Epoch, 3> },
     AlterPartitionResponse { proposal: Proposal, outcome: Outcome },
 }
 
@@ -154,7 +157,7 @@ pub struct Proposal {
     pub leader: BrokerId,
     pub leader_epoch: Epoch,
     pub partition_epoch: Epoch,
-    pub isr: BTreeSet<BrokerId>,
+    pub isr: BitSet<BrokerId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -167,11 +170,11 @@ pub enum Outcome {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct History {
     pub produced: Value,
-    pub acknowledged: BTreeSet<Value>,
+    pub acknowledged: Set<Value>,
     /// What a consumer may have read.
-    pub read: BTreeSet<Value>,
+    pub read: Set<Value>,
     /// What the last known leader did not have when it was elected.
-    pub last_known_leader_lacked: BTreeSet<Value>,
+    pub last_known_leader_lacked: Set<Value>,
     pub truncated_below_high_watermark: bool,
     pub leader_truncated: bool,
     pub crashes: u8,
@@ -239,7 +242,7 @@ impl Isr {
 
     /// isr/fetch/1, isr/fetch/3: a follower asks for the record after its last, one request at a time.
     fn send_fetch(&self, state: &State, follower: BrokerId) -> Option<State> {
-        let Broker { role, log, .. } = &state.brokers[follower];
+        let Broker { role, log, .. } = &*state.brokers[follower];
         let &Role::Follower { leader, leader_epoch, compares_logs } = role else { return None };
         let broker_epoch = state.controller.broker_epochs[follower];
         let fetch = Fetch { follower, broker_epoch, leader, leader_epoch, offset: log.len() };
@@ -293,13 +296,13 @@ impl Isr {
 
     /// The follower appends, or truncates where the logs diverge. `hw` is the leader's high watermark.
     fn handle_fetched(&self, state: &State, fetch: Fetch, fetched: Fetched, hw: Offset) -> Option<State> {
-        let Broker { role, log, .. } = &state.brokers[fetch.follower];
+        let Broker { role, log, .. } = &*state.brokers[fetch.follower];
         // isr/fetch/2
         let follows =
             matches!(*role, Role::Follower { leader_epoch, .. } if leader_epoch == fetch.leader_epoch);
         require(log.len() == fetch.offset && (follows || self.without(Rule::ResponseFence)))?;
         let mut next = state.clone();
-        let (broker, history) = (&mut next.brokers[fetch.follower], &mut next.history);
+        let (broker, history) = (&mut *next.brokers[fetch.follower], &mut next.history);
         match fetched {
             Fetched::Records(record) => {
                 require(broker.leader().is_none())?;
@@ -324,7 +327,7 @@ impl Isr {
     // ---- Changing the ISR ----
 
     /// isr/isr/5: followers that are behind may time out at any moment.
-    fn shrink_isr(&self, state: &State, id: BrokerId, lagging: &BTreeSet<BrokerId>) -> Option<State> {
+    fn shrink_isr(&self, state: &State, id: BrokerId, lagging: &BitSet<BrokerId>) -> Option<State> {
         let broker = &state.brokers[id];
         let isr = &broker.leader()?.isr;
         let lags = |id| broker.followers.get(id).is_none_or(|known| known.log_end_offset < broker.log.len());
@@ -345,14 +348,14 @@ impl Isr {
     }
 
     /// isr/isr/2, isr/isr/3: one proposal at a time, with the broker epochs that its members fetched under.
-    fn propose(&self, state: &State, id: BrokerId, isr: BTreeSet<BrokerId>) -> Option<State> {
+    fn propose(&self, state: &State, id: BrokerId, isr: BitSet<BrokerId>) -> Option<State> {
         let broker = &state.brokers[id];
         let &Leader { leader_epoch, partition_epoch, ref pending_isr, .. } = broker.leader()?;
         require(pending_isr.is_none())?;
         let fetched = isr.iter().filter_map(|id| Some((*id, broker.followers.get(id)?.broker_epoch)));
         let broker_epochs = fetched.chain([(id, state.controller.broker_epochs[id])]).collect();
         let mut next = state.clone();
-        next.brokers[id].leader_mut()?.pending_isr = Some(isr.clone());
+        next.brokers[id].leader_mut()?.pending_isr = Some(isr);
         let proposal = Proposal { leader: id, leader_epoch, partition_epoch, isr };
         next.messages.push(Message::AlterPartition { proposal, broker_epochs });
         Some(next)
@@ -363,7 +366,7 @@ impl Isr {
         &self,
         state: &State,
         proposal: &Proposal,
-        broker_epochs: &BTreeMap<BrokerId, Epoch>,
+        broker_epochs: &Map<BrokerId, Epoch, 3>,
     ) -> Option<State> {
         let current = &state.controller;
         // isr/isr/2
@@ -381,7 +384,7 @@ impl Isr {
             next.controller.partition_epoch += 1;
         }
         let outcome = if eligible {
-            self.set_isr(&mut next, proposal.isr.clone());
+            self.set_isr(&mut next, proposal.isr);
             Outcome::Granted { partition_epoch: next.controller.partition_epoch }
         } else {
             Outcome::IneligibleReplica
@@ -397,7 +400,7 @@ impl Isr {
         let leader = next.brokers[proposal.leader].leader_mut()?;
         leader.pending_isr = None;
         if let Outcome::Granted { partition_epoch } = outcome {
-            (leader.partition_epoch, leader.isr) = (partition_epoch, proposal.isr.clone());
+            (leader.partition_epoch, leader.isr) = (partition_epoch, proposal.isr);
             leader.ahead_of_metadata = self.without(Rule::RepeatedPartitionEpoch);
         }
         self.advance_high_watermark(&mut next, proposal.leader);
@@ -405,10 +408,11 @@ impl Isr {
     }
 
     /// The controller replaces the ISR, and updates the ELR.
-    fn set_isr(&self, state: &mut State, isr: BTreeSet<BrokerId>) {
+    fn set_isr(&self, state: &mut State, isr: BitSet<BrokerId>) {
         let controller = &mut state.controller;
         for &joined in isr.difference(&controller.isr) {
-            state.brokers[joined].unclean &= !state.brokers[joined].is_up();
+            let broker = &mut *state.brokers[joined];
+            broker.unclean &= !broker.is_up();
         }
         if isr.len() < controller.min_isr && !self.without(Rule::LastMember) {
             controller.elr.extend(&controller.isr); // isr/elr/1
@@ -426,7 +430,7 @@ impl Isr {
         let controller = &mut next.controller;
         // Under a lower value, the leader commits without the ELR.
         if !self.without(Rule::ClearElr) {
-            (controller.elr, controller.last_known_leader) = (BTreeSet::new(), None);
+            (controller.elr, controller.last_known_leader) = (BitSet::new(), None);
         }
         // isr/elr/4: under a higher one, no proposal may be granted until the leader knows the value.
         let raised = min_isr > controller.min_isr && !self.without(Rule::MinIsrEpoch);
@@ -441,13 +445,13 @@ impl Isr {
     // ---- Elections ----
 
     /// The election rule. The controller may choose any of these, so the properties hold for any preference.
-    fn candidates(&self, controller: &Controller) -> BTreeSet<BrokerId> {
+    fn candidates(&self, controller: &Controller) -> BitSet<BrokerId> {
         let Controller { isr, elr, fenced, last_known_leader, unassigned, .. } = controller;
         let clean = if isr.is_empty() { &(elr - fenced) - unassigned } else { isr - fenced }; // isr/elect/1
         if clean.is_empty() && self.settings.unclean_election || self.without(Rule::Election) {
             &controller.replicas() - fenced
         } else if isr.is_empty() && elr.is_empty() && !self.settings.no_last_known_leader {
-            &BTreeSet::from_iter(*last_known_leader) - fenced // isr/elect/4
+            &BitSet::from_iter(*last_known_leader) - fenced // isr/elect/4
         } else {
             clean
         }
@@ -515,7 +519,7 @@ impl Isr {
         let (metadata, before) = (&state.controller, state.brokers[id].leader());
         require(state.brokers[id].is_up() && metadata.leader == Some(id))?;
         let mut next = state.clone();
-        let broker = &mut next.brokers[id];
+        let broker = &mut *next.brokers[id];
         let mut leader = before.cloned().unwrap_or_default();
         if leader.leader_epoch < metadata.leader_epoch {
             (leader.leader_epoch, leader.epoch_start_offset) = (metadata.leader_epoch, broker.log.len());
@@ -526,7 +530,7 @@ impl Isr {
         }
         // isr/isr/2: only a newer partition epoch shows that the proposal can no longer be granted.
         if before.is_none() || leader.partition_epoch < metadata.partition_epoch || leader.ahead_of_metadata {
-            (leader.partition_epoch, leader.isr) = (metadata.partition_epoch, metadata.isr.clone());
+            (leader.partition_epoch, leader.isr) = (metadata.partition_epoch, metadata.isr);
             (leader.pending_isr, leader.ahead_of_metadata) = (None, false);
         }
         if self.without(Rule::FetchedBrokerEpoch) {
@@ -554,7 +558,7 @@ impl Isr {
         require(!state.controller.unassigned.contains(&id))?;
         require(leader != Some(id) && (followed, followed_in) != (leader, leader_epoch))?;
         let mut next = state.clone();
-        let broker = &mut next.brokers[id];
+        let broker = &mut *next.brokers[id];
         let compares_logs = !(self.without(Rule::Comparison) && followed == leader);
         let follower = |leader| Role::Follower { leader, leader_epoch, compares_logs };
         broker.role = leader.map_or(Role::Unattached, follower);
@@ -583,7 +587,7 @@ impl Isr {
     /// isr/elr/2: a crash keeps any prefix. Kafka assumes that fewer than `min.insync.replicas` overlap.
     fn crash(&self, state: &State, id: BrokerId, keep: Offset) -> Option<State> {
         let mut next = self.shut_down(state, id)?;
-        let broker = &mut next.brokers[id];
+        let broker = &mut *next.brokers[id];
         broker.log.truncate(keep);
         (broker.high_watermark, broker.unclean) = (0, true);
         let unclean = next.brokers.iter().filter(|broker| broker.unclean).count();

@@ -1,10 +1,9 @@
 //! Shorthands for the specification. No rule of the protocol is here.
 
-use std::collections::BTreeSet;
-
 use super::{
     Broker, BrokerId, Controller, Epoch, Fetch, Leader, Message, Offset, Proposal, Record, Role, State, Value,
 };
+use crate::collections::BitSet;
 
 pub(super) fn values(log: &[Record]) -> impl Iterator<Item = Value> {
     log.iter().map(|record| record.value)
@@ -19,12 +18,12 @@ pub(super) fn end_of_epoch(log: &[Record], epoch: Epoch) -> (Epoch, Offset) {
 impl State {
     /// The leader of the newest epoch, once it knows that it leads.
     pub fn leader(&self) -> Option<&Broker> {
-        let broker = &self.brokers[self.controller.leader?];
+        let broker = &*self.brokers[self.controller.leader?];
         (broker.leader()?.leader_epoch == self.controller.leader_epoch).then_some(broker)
     }
 
     pub(super) fn isr_and_elr(&self) -> impl Iterator<Item = &Broker> {
-        self.controller.isr.iter().chain(&self.controller.elr).map(|&id| &self.brokers[id])
+        self.controller.isr.iter().chain(&self.controller.elr).map(|&id| &*self.brokers[id])
     }
 
     /// Whether its leader still waits for the outcome.
@@ -45,7 +44,7 @@ impl State {
 }
 
 impl Controller {
-    pub(super) fn replicas(&self) -> BTreeSet<BrokerId> {
+    pub(super) fn replicas(&self) -> BitSet<BrokerId> {
         (0..self.broker_epochs.len()).filter(|id| !self.unassigned.contains(id)).collect()
     }
 }
@@ -71,7 +70,7 @@ impl Broker {
 
 impl Leader {
     /// The union of the ISR and the proposed one. A proposal only adds or only removes, so it is the larger.
-    pub fn maximal_isr(&self) -> &BTreeSet<BrokerId> {
+    pub fn maximal_isr(&self) -> &BitSet<BrokerId> {
         self.pending_isr.as_ref().filter(|pending| pending.len() > self.isr.len()).unwrap_or(&self.isr)
     }
 }

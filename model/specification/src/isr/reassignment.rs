@@ -3,14 +3,13 @@
 //! A reassignment adds its new replicas at once, and they join the ISR like any follower. Elections treat all
 //! replicas alike. The risk is in the last step, because a removed replica deletes its log.
 
-use std::collections::BTreeSet;
-
 use super::{BrokerId, Controller, Isr, Role, Rule, State};
+use crate::collections::{BitSet, List};
 use crate::require;
 
 impl Isr {
     /// isr/reassign/1: an operator names the target replicas, perhaps during another reassignment.
-    pub(super) fn reassign(&self, state: &State, target: &BTreeSet<BrokerId>) -> Option<State> {
+    pub(super) fn reassign(&self, state: &State, target: &BitSet<BrokerId>) -> Option<State> {
         require(target.len() >= self.bounds.min_isr)?;
         let mut next = state.clone();
         let controller = &mut next.controller;
@@ -53,7 +52,7 @@ impl Isr {
     }
 
     /// isr/reassign/4: a complete replica goes only if `min.insync.replicas` stay in the ISR and the ELR.
-    fn may_remove(&self, controller: &Controller, removed: &BTreeSet<BrokerId>) -> bool {
+    fn may_remove(&self, controller: &Controller, removed: &BitSet<BrokerId>) -> bool {
         let Controller { isr, elr, min_isr, .. } = controller;
         let complete = isr | elr;
         let keeps_enough = complete.is_disjoint(removed) || (&complete - removed).len() >= *min_isr;
@@ -65,7 +64,7 @@ impl Isr {
     fn remove_replicas(
         &self,
         state: &State,
-        removed: &BTreeSet<BrokerId>,
+        removed: &BitSet<BrokerId>,
         leader: Option<BrokerId>,
     ) -> Option<State> {
         let before = &state.controller;
@@ -80,7 +79,7 @@ impl Isr {
         }
         controller.last_known_leader.take_if(|id| removed.contains(id));
         controller.unassigned.extend(removed);
-        (controller.adding, controller.removing) = (BTreeSet::new(), BTreeSet::new());
+        (controller.adding, controller.removing) = (BitSet::new(), BitSet::new());
         if leader != before.leader || !removed.is_empty() && !self.without(Rule::RemovalEpoch) {
             (controller.leader, controller.leader_epoch) = (leader, before.leader_epoch + 1);
         }
@@ -94,7 +93,7 @@ pub(super) fn delete_replica(state: &State, id: BrokerId) -> Option<State> {
     require(state.brokers[id].is_up() && state.controller.unassigned.contains(&id))?;
     let mut next = state.clone();
     let broker = &mut next.brokers[id];
-    (broker.role, broker.log, broker.high_watermark) = (Role::Unattached, Vec::new(), 0);
+    (broker.role, broker.log, broker.high_watermark) = (Role::Unattached, List::new(), 0);
     broker.followers.clear();
     Some(next)
 }

@@ -1,17 +1,16 @@
 //! Shows a path with a lane for each broker, and one for the controller.
 
-use std::collections::BTreeSet;
-
 use highwater_stateright::story::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Story};
 
 use super::{Action, Broker, BrokerId, Controller, Fetch, Fetched, Message, Outcome, Record, Role, State};
+use crate::collections::BitSet;
 
 pub(super) fn redraw(start: &State, steps: &[(Action, State)], story: &mut Story) {
     let views = |state: &State| {
         state
             .brokers
             .iter()
-            .map(broker_view)
+            .map(|broker| broker_view(broker))
             .chain([with_promises(controller_view(&state.controller), state)])
             .collect()
     };
@@ -202,6 +201,6 @@ fn name(id: Option<BrokerId>) -> String {
     id.map_or("controller".into(), |id| format!("n{}", id + 1))
 }
 
-fn set(ids: &BTreeSet<BrokerId>) -> String {
+fn set(ids: &BitSet<BrokerId>) -> String {
     format!("{{{}}}", Vec::from_iter(ids.iter().map(|&id| name(Some(id)))).join(","))
 }

@@ -2,11 +2,10 @@
 //!
 //! They ignore messages in flight. So they are checked only where there are none, which losing them always reaches.
 
-use std::collections::BTreeSet;
-
 use super::bounds::subsets;
 use super::properties::{last_voters, latest_leader};
 use super::{Action, Id, Kraft, Node, ReplicaKey, Role, State, is_majority, voter_sets};
+use crate::collections::BitSet;
 
 /// Nodes that are a majority of the committed voter set, and of every uncommitted one, can elect one of themselves.
 pub(super) fn electable(model: &Kraft, state: &State) -> bool {
@@ -15,7 +14,7 @@ pub(super) fn electable(model: &Kraft, state: &State) -> bool {
     }
     let committed = &state.history.committed;
     let voters = last_voters(state, committed);
-    let is_quorum = |running: &BTreeSet<ReplicaKey>| {
+    let is_quorum = |running: &BitSet<ReplicaKey>| {
         is_majority(voters, |voter| running.contains(voter))
             && state.nodes.iter().all(|node| {
                 // An added node that has since followed a later leader, as an observer, rejects this log.
@@ -29,7 +28,7 @@ pub(super) fn electable(model: &Kraft, state: &State) -> bool {
     };
     let mut quorums = subsets(state.nodes.iter().map(|node| node.key).collect());
     quorums.retain(is_quorum);
-    let is_minimal = |one: &&BTreeSet<_>| !quorums.iter().any(|other| other != *one && other.is_subset(one));
+    let is_minimal = |one: &&BitSet<_>| !quorums.iter().any(|other| other != *one && other.is_subset(one));
     quorums.iter().filter(is_minimal).all(|running| {
         running.iter().any(|&candidate| {
             let mut cluster = Cluster::of(model, state);

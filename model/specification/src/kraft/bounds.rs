@@ -1,9 +1,7 @@
 //! The parameters of the model, and the actions that its bounds offer.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use super::{Action, Difference, Flaw, Id, Node, ReplicaKey, State, Step, flaws, kafka};
+use super::{Action, Body, Difference, Flaw, Id, Message, Node, ReplicaKey, State, Step, flaws, kafka};
+use crate::collections::{BitSet, List, Member};
 
 /// The specification at some bounds.
 #[derive(Debug, Clone)]
@@ -102,13 +100,13 @@ impl Bounds {
             actions.extend(self.late_flushes.then_some(Action::Flush(id)));
             actions.extend(self.restarts.then_some(Action::Restart(id)));
             if history.wiped.len() < self.wipes.into() && !history.wiped.contains(&id) {
-                actions.push(Action::LoseDisk(id, state.initial_voters.clone()));
+                actions.push(Action::LoseDisk(id, state.initial_voters));
             }
             if history.changes < self.changes && node.is_leader() {
                 let known =
                     state.nodes.iter().flat_map(|peer| [peer.key, ReplicaKey { directory: 0, ..peer.key }]);
-                let others = subsets(known.collect()).into_iter().filter(|voters| *voters != *node.voters);
-                actions.extend(others.map(|voters| Action::ChangeVoters(id, Arc::new(voters))));
+                let others = subsets(known.collect()).into_iter().filter(|voters| *voters != node.voters);
+                actions.extend(others.map(|voters| Action::ChangeVoters(id, voters)));
             }
         }
         for message in &state.network {
@@ -118,14 +116,43 @@ impl Bounds {
     }
 }
 
-pub(super) fn subsets<T: Ord + Copy>(items: BTreeSet<T>) -> Vec<BTreeSet<T>> {
-    let mut subsets = vec![BTreeSet::new()];
-    for item in items {
-        let without = subsets.len();
-        subsets.extend_from_within(..);
-        subsets[without..].iter_mut().for_each(|subset| _ = subset.insert(item));
+pub(super) fn subsets(keys: BitSet<ReplicaKey>) -> List<BitSet<ReplicaKey>, 8> {
+    let mut subsets = List::from_iter([BitSet::new()]);
+    for &key in &keys {
+        for without in 0..subsets.len() {
+            subsets.push(&subsets[without] | &[key].into());
+        }
     }
     subsets
+}
+
+pub(super) const NODES_MAX: usize = 9;
+/// Directory ids that a set has room for, per node. The bounds use two, since a node loses its disk at most once.
+const DIRECTORIES: usize = 3;
+const _: () = assert!(NODES_MAX * DIRECTORIES <= BitSet::<ReplicaKey>::CAPACITY);
+
+impl Member for ReplicaKey {
+    const ALL: &'static [Self] = &{
+        let (mut all, mut bit) = ([Self { id: 0, directory: 0 }; NODES_MAX * DIRECTORIES], 0);
+        while bit < all.len() {
+            all[bit] = Self { id: (bit / DIRECTORIES) as Id, directory: (bit % DIRECTORIES) as u8 };
+            bit += 1;
+        }
+        all
+    };
+
+    fn bit(self) -> Option<usize> {
+        let (id, directory) = (usize::from(self.id), usize::from(self.directory));
+        (id < NODES_MAX && directory < DIRECTORIES).then_some(id * DIRECTORIES + directory)
+    }
+}
+
+/// It only fills the unused slots of a set.
+impl Default for Message {
+    fn default() -> Self {
+        let key = ReplicaKey::default();
+        Self { from: key, to: key, epoch: 0, body: Body::FencedLeaderEpoch }
+    }
 }
 
 impl Action {
@@ -141,7 +168,7 @@ impl Action {
     }
 
     /// The message that the node handles.
-    pub(super) fn received(&self) -> Option<&super::Message> {
+    pub(super) fn received(&self) -> Option<&Message> {
         match self {
             Self::Receive(message) | Self::Duplicate(message) => Some(message),
             _ => None,

@@ -4,6 +4,7 @@ use clap::builder::{BoolishValueParser, PossibleValuesParser};
 use clap::{ValueEnum, value_parser};
 use highwater_stateright::story::Story;
 
+use super::bounds::NODES_MAX;
 use super::properties::INVARIANTS;
 use super::{Action, Bounds, Difference, Flaw, Kraft, State, availability, story, symmetry};
 use crate::check::{Outcome, Search, Specification, usage};
@@ -76,7 +77,7 @@ fn rule_names() -> PossibleValuesParser {
 
 given_bounds! {
     "Bounds (the others are the flaw's, or else 3 nodes, 2 epochs, 1 message and 0)";
-    nodes: u8, "N", value_parser!(u8).range(1..=9), "Nodes";
+    nodes: u8, "N", value_parser!(u8).range(1..=NODES_MAX as i64), "Nodes";
     observers: u8, "N", value_parser!(u8), "How many of them are not voters at first";
     epochs: u8, "N", value_parser!(u8).range(1..=200), "The last epoch";
     messages: u8, "N", value_parser!(u8).range(1..), "Messages in flight at a time";

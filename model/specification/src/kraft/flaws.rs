@@ -3,6 +3,7 @@
 //! A flaw changes what a node sees before its step, or amends the result. Six drop a guard instead, with `self.has` in `mod.rs`.
 
 use super::{Action, Body, Bounds, Disabled, Fetched, Kraft, Message, Node, OffsetAndEpoch, Role, Step};
+use crate::collections::Map;
 
 /// A known bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +139,7 @@ pub(super) fn step(model: &Kraft, flaw: Flaw, node: &mut Node, action: &Action) 
         (ElectedByOldSet, _) if counts_votes => {
             node.voters = node.voters_below(node.high_watermark);
             let sent = model.step(node, action);
-            (node.voters, node.high_watermark) = (before.voters.clone(), before.high_watermark);
+            (node.voters, node.high_watermark) = (before.voters, before.high_watermark);
             model.maybe_update_high_watermark(node);
             sent?
         }
@@ -265,12 +266,10 @@ fn amend_receive(
         ) if truncates => {
             node.high_watermark = node.high_watermark.max(before.log.len().min(*high_watermark));
         }
-        (VotersSurviveTruncation, Body::FetchResponse { .. }) if truncates => {
-            node.voters = before.voters.clone()
-        }
-        (InstallKeepsVoters, _) if installs => node.voters = before.voters.clone(),
+        (VotersSurviveTruncation, Body::FetchResponse { .. }) if truncates => node.voters = before.voters,
+        (InstallKeepsVoters, _) if installs => node.voters = before.voters,
         (InstallKeepsDivergedLog, _) if installs => {
-            before.log.iter().skip(node.log_start).for_each(|record| model.append(node, record.clone()));
+            before.log.iter().skip(node.log_start).for_each(|record| model.append(node, *record));
         }
         _ => {}
     }
@@ -311,17 +310,15 @@ fn amend_disk(flaw: Flaw, before: &Node, action: &Action, node: &mut Node) {
                 (node.log_end().epoch, None, None, Role::Unattached);
         }
         (RestartAsLeader, Action::Restart(_)) if has_led => {
-            node.role = Role::Leader { end_offsets: [].into() }
+            node.role = Role::Leader { end_offsets: Map::new() }
         }
         (RestartWithoutVote, Action::Restart(_)) if has_led => {
             (node.voted, node.leader, node.role) = (None, None, Role::Unattached)
         }
-        (VotersForgottenAtRestart, Action::Restart(_)) => node.voters = node.snapshot_voters.clone(),
+        (VotersForgottenAtRestart, Action::Restart(_)) => node.voters = node.snapshot_voters,
         (BlankVoter | VoteByNodeId, Action::LoseDisk(..)) => node.key = before.key,
-        (SnapshotDropsVoters, Action::TakeSnapshot(_)) => {
-            node.snapshot_voters = before.snapshot_voters.clone()
-        }
-        (SnapshotWithPendingVoters, Action::TakeSnapshot(_)) => node.snapshot_voters = node.voters.clone(),
+        (SnapshotDropsVoters, Action::TakeSnapshot(_)) => node.snapshot_voters = before.snapshot_voters,
+        (SnapshotWithPendingVoters, Action::TakeSnapshot(_)) => node.snapshot_voters = node.voters,
         _ => {}
     }
 }

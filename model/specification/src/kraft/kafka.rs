@@ -2,13 +2,12 @@
 //!
 //! `specs/verdicts/kafka-kraft-rules.md` has the verdict of real Kafka on each difference.
 
-use std::collections::BTreeSet;
-
 use super::symmetry::Renaming;
 use super::{
     Action, Body, Bounds, Fetched, Flaw, Kraft, Node, Offset, ReplicaKey, Role, Step, Value, VoterSet,
     require,
 };
+use crate::collections::BitSet;
 
 /// One difference, with the method of Kafka's that makes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -101,18 +100,18 @@ pub(super) struct Memory {
     /// The voter sets that were found, each with the offset after it.
     voter_set_history: Vec<(Offset, VoterSet)>,
     /// The replicas that have caught up with this leader.
-    caught_up: BTreeSet<ReplicaKey>,
+    caught_up: BitSet<ReplicaKey>,
     pub(super) failed_to_start: bool,
 }
 
 impl Memory {
-    pub(super) fn renamed(&self, names: &Renaming<'_>) -> Self {
-        let history = self.voter_set_history.iter().map(|(end, voters)| (*end, names.voters(voters)));
-        Self { voter_set_history: history.collect(), caught_up: names.keys(&self.caught_up), ..*self }
+    pub(super) fn rename(&mut self, names: &Renaming<'_>) {
+        self.voter_set_history.iter_mut().for_each(|(_, voters)| names.keys(voters));
+        names.keys(&mut self.caught_up);
     }
 
     fn voters_below(&self, end: Offset) -> Option<VoterSet> {
-        self.voter_set_history.iter().rfind(|entry| entry.0 <= end).map(|entry| entry.1.clone())
+        self.voter_set_history.iter().rfind(|entry| entry.0 <= end).map(|entry| entry.1)
     }
 }
 
@@ -217,7 +216,7 @@ fn restart(model: &Kraft, node: &mut Node) -> Step {
         return Ok(None);
     }
     node.kafka.failed_to_start = !node.is_voter();
-    (node.leader, node.role) = (None, Role::Candidate { granted: BTreeSet::new() });
+    (node.leader, node.role) = (None, Role::Candidate { granted: BitSet::new() });
     model.handle_vote_granted(node, node.key, false)
 }
 
@@ -226,7 +225,7 @@ fn read_voters(model: &Kraft, before: &Node, action: &Action, node: &mut Node) {
     let memory = &mut node.kafka;
     if matches!(action, Action::Restart(_)) || memory.next_offset == 0 || memory.next_offset < node.log_start
     {
-        memory.voter_set_history = vec![(0, node.snapshot_voters.clone())];
+        memory.voter_set_history = vec![(0, node.snapshot_voters)];
         memory.next_offset = node.log_start;
     }
     if node.log_start == before.log_start && node.log.len() < before.log.len() {
@@ -235,7 +234,7 @@ fn read_voters(model: &Kraft, before: &Node, action: &Action, node: &mut Node) {
     for record in node.log.iter().skip(memory.next_offset) {
         memory.next_offset += 1;
         if let Value::Voters(voters) = &record.value {
-            memory.voter_set_history.push((memory.next_offset, voters.clone()));
+            memory.voter_set_history.push((memory.next_offset, *voters));
         }
     }
     let below = |end| memory.voters_below(end).expect("the history begins at offset 0");

@@ -15,8 +15,6 @@
 //!
 //! `properties.rs` has what must hold, and `kafka.rs` where Kafka 4.3.1 differs. The clauses are in `specs/kraft.md`, and
 //! `specs/specifications/kraft.md` lists what is left out.
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use stateright::{Model, Property};
 
@@ -34,22 +32,26 @@ pub use flaws::Flaw;
 pub use kafka::Difference;
 pub use properties::History;
 
+use crate::collections::{BitSet, List, Map, Set, Shared};
+
 // ---- State ----
+
+// Read `List` as `Vec`, and `Shared<T>` as `T`. A number in a collection's type is a size hint, and no bound.
 
 /// An index into [`State::nodes`].
 pub type Id = u8;
 pub type Epoch = u8;
 pub type Offset = usize;
-pub type VoterSet = Arc<BTreeSet<ReplicaKey>>;
+pub type VoterSet = BitSet<ReplicaKey>;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub struct State {
-    pub nodes: Vec<Arc<Node>>,
-    pub network: BTreeSet<Message>,
+    pub nodes: Vec<Shared<Node>>,
+    pub network: Set<Message, 2>,
     pub initial_voters: VoterSet,
     /// What the properties and the bounds need to know of the past. No node reads it.
-    pub history: Arc<History>,
+    pub history: Shared<History>,
 }
 
 /// A node with a new disk is a new replica (kraft/epoch/3).
@@ -68,7 +70,7 @@ pub struct Node {
     pub voted: Option<ReplicaKey>,
     pub leader: Option<ReplicaKey>,
     /// From offset 0. The records below `log_start` stand for the contents of the snapshot.
-    pub log: Vec<Record>,
+    pub log: List<Record>,
     /// A crash loses the records from this offset on.
     pub flushed: Offset,
     pub log_start: Offset,
@@ -86,13 +88,13 @@ pub enum Role {
     #[default]
     Unattached,
     Prospective {
-        granted: BTreeSet<ReplicaKey>,
+        granted: BitSet<ReplicaKey>,
     },
     Candidate {
-        granted: BTreeSet<ReplicaKey>,
+        granted: BitSet<ReplicaKey>,
     },
     Leader {
-        end_offsets: BTreeMap<ReplicaKey, Offset>,
+        end_offsets: Map<ReplicaKey, Offset>,
     },
     Resigned,
     Follower {
@@ -103,21 +105,22 @@ pub enum Role {
 
 const NEW_FOLLOWER: Role = Role::Follower { has_fetched: false, fetching_snapshot: None };
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Record {
     pub epoch: Epoch,
     pub value: Value,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Value {
+    #[default]
     LeaderChange,
     Data(u8),
     Voters(VoterSet),
 }
 
 /// An end offset, and the epoch of the record before it. The greater one is more up to date.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OffsetAndEpoch {
     pub epoch: Epoch,
     pub offset: Offset,
@@ -161,7 +164,7 @@ pub struct Snapshot {
 
 impl Node {
     fn formatted(key: ReplicaKey, voters: &VoterSet) -> Self {
-        Self { key, voters: voters.clone(), snapshot_voters: voters.clone(), ..Self::default() }
+        Self { key, voters: *voters, snapshot_voters: *voters, ..Self::default() }
     }
 
     pub fn is_leader(&self) -> bool {
@@ -193,7 +196,7 @@ impl Node {
     /// The last voter set below `end`: from the log, or else from the snapshot.
     fn voters_below(&self, end: Offset) -> VoterSet {
         let records = self.log.iter().take(end).skip(self.log_start);
-        voter_sets(records).last().unwrap_or(&self.snapshot_voters).clone()
+        *voter_sets(records).last().unwrap_or(&self.snapshot_voters)
     }
 
     /// The offset of the last voter change, unless the node knows that it is committed.
@@ -322,7 +325,7 @@ impl Kraft {
             };
             Ok(None)
         } else if self.bounds.pre_vote {
-            node.role = Role::Prospective { granted: BTreeSet::new() };
+            node.role = Role::Prospective { granted: BitSet::new() };
             self.handle_vote_granted(node, node.key, true)
         } else {
             self.become_candidate(node)
@@ -332,7 +335,7 @@ impl Kraft {
     fn become_candidate(&self, node: &mut Node) -> Step {
         node.flushed = node.log.len(); // kraft/flush/3
         (node.epoch, node.voted, node.leader) = (node.epoch + 1, Some(node.key), None);
-        node.role = Role::Candidate { granted: BTreeSet::new() };
+        node.role = Role::Candidate { granted: BitSet::new() };
         self.handle_vote_granted(node, node.key, false)
     }
 
@@ -387,7 +390,7 @@ impl Kraft {
     }
 
     fn become_leader(&self, node: &mut Node) -> Step {
-        (node.leader, node.role) = (Some(node.key), Role::Leader { end_offsets: BTreeMap::new() });
+        (node.leader, node.role) = (Some(node.key), Role::Leader { end_offsets: Map::new() });
         self.append_as_leader(node, Value::LeaderChange) // kraft/commit/2
     }
 
@@ -438,7 +441,7 @@ impl Kraft {
 
     fn append(&self, node: &mut Node, record: Record) {
         if let Value::Voters(voters) = &record.value {
-            node.voters = voters.clone(); // kraft/voters/2
+            node.voters = *voters; // kraft/voters/2
         }
         node.log.push(record);
         if !self.bounds.late_flushes {
@@ -470,7 +473,7 @@ impl Kraft {
         } else {
             end_offsets.insert(from, offset);
             self.maybe_update_high_watermark(node);
-            Fetched::Records(node.log.get(offset).cloned())
+            Fetched::Records(node.log.get(offset).copied())
         };
         node.send(from, Body::FetchResponse { position, fetched, high_watermark: node.high_watermark })
     }
@@ -542,7 +545,7 @@ impl Kraft {
             require(node.voters.iter().all(|voter| voter.id != added.id))?;
         }
         require(!voters.is_empty())?;
-        self.append_as_leader(node, Value::Voters(voters.clone()))
+        self.append_as_leader(node, Value::Voters(*voters))
     }
 
     // ---- Snapshots ----
@@ -561,7 +564,7 @@ impl Kraft {
         if !node.is_leader() {
             return Ok(None);
         }
-        let (records, voters) = (node.log[..node.log_start].to_vec(), node.snapshot_voters.clone());
+        let (records, voters) = (node.log[..node.log_start].to_vec(), node.snapshot_voters);
         let snapshot = (id == node.position_at(node.log_start)).then_some(Snapshot { records, voters });
         node.send(from, Body::FetchSnapshotResponse { id, snapshot })
     }
@@ -577,8 +580,8 @@ impl Kraft {
             return Ok(None);
         }
         if let Some(Snapshot { records, voters }) = snapshot {
-            (node.log, node.log_start, node.flushed) = (records, id.offset, id.offset);
-            (node.voters, node.snapshot_voters) = (voters.clone(), voters);
+            (node.log, node.log_start, node.flushed) = (records[..].into(), id.offset, id.offset);
+            (node.voters, node.snapshot_voters) = (voters, voters);
             node.high_watermark = node.high_watermark.max(id.offset);
         }
         node.role = Role::Follower { has_fetched: self.bounds.pre_vote, fetching_snapshot: None };
@@ -623,10 +626,10 @@ impl Model for Kraft {
 
     fn init_states(&self) -> Vec<State> {
         let key = |id| ReplicaKey { id, directory: 0 };
-        let initial_voters = Arc::new((0..self.bounds.nodes - self.bounds.observers).map(key).collect());
+        let initial_voters = (0..self.bounds.nodes - self.bounds.observers).map(key).collect();
         let nodes =
             (0..self.bounds.nodes).map(|id| Node::formatted(key(id), &initial_voters).into()).collect();
-        vec![State { nodes, network: BTreeSet::new(), initial_voters, history: Arc::default() }]
+        vec![State { nodes, network: Set::new(), initial_voters, history: Shared::default() }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {

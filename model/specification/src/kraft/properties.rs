@@ -1,12 +1,10 @@
 //! What must hold, and the witnesses that a search is not vacuous.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use stateright::Property;
 
 use super::{Action, Body, Epoch, Fetched, Id, Kraft, Node, Record, Role, State, VoterSet};
 use super::{availability, is_majority, voter_sets};
+use crate::collections::{List, Set, Shared};
 
 type Condition = fn(&Kraft, &State) -> bool;
 
@@ -133,7 +131,7 @@ fn majority_overruled(_: &Kraft, state: &State) -> bool {
     })
 }
 
-fn pairs(state: &State) -> impl Iterator<Item = (&Arc<Node>, &Arc<Node>)> {
+fn pairs(state: &State) -> impl Iterator<Item = (&Shared<Node>, &Shared<Node>)> {
     state
         .nodes
         .iter()
@@ -141,12 +139,12 @@ fn pairs(state: &State) -> impl Iterator<Item = (&Arc<Node>, &Arc<Node>)> {
         .flat_map(|(at, one)| state.nodes[..at].iter().map(move |other| (one, other)))
 }
 
-fn leaders(state: &State) -> impl Iterator<Item = &Arc<Node>> {
+fn leaders(state: &State) -> impl Iterator<Item = &Shared<Node>> {
     state.nodes.iter().filter(|node| node.is_leader())
 }
 
 /// The leader of the latest epoch that any node is in.
-pub(super) fn latest_leader(state: &State) -> Option<&Arc<Node>> {
+pub(super) fn latest_leader(state: &State) -> Option<&Shared<Node>> {
     leaders(state).find(|leader| state.nodes.iter().all(|node| node.epoch <= leader.epoch))
 }
 
@@ -159,11 +157,11 @@ pub(super) fn last_voters<'a>(state: &'a State, log: &'a [Record]) -> &'a VoterS
 #[non_exhaustive]
 pub struct History {
     /// Who has led which epoch.
-    pub elections: BTreeSet<(Epoch, Id)>,
+    pub elections: Set<(Epoch, Id)>,
     /// The longest log that a leader's high watermark has passed.
-    pub committed: Vec<Record>,
+    pub committed: List<Record>,
     /// For each of those records, the epoch of the leader that first committed it.
-    pub committed_in: Vec<Epoch>,
+    pub committed_in: List<Epoch>,
     // Violations that only a step shows.
     pub leader_lost_records: bool,
     pub high_watermark_decreased: bool,
@@ -172,45 +170,43 @@ pub struct History {
     pub records: u8,
     pub changes: u8,
     pub snapshots: u8,
-    pub wiped: BTreeSet<Id>,
+    pub wiped: Set<Id>,
 }
 
 impl History {
     /// Records that `action` has turned its node in `state` into `node`.
-    pub(super) fn record(history: &mut Arc<Self>, state: &State, action: &Action, node: &Node) {
+    pub(super) fn record(history: &mut Shared<Self>, state: &State, action: &Action, node: &Node) {
         let before = &state.nodes[usize::from(node.key.id)];
         let stays_leader = before.is_leader() && node.is_leader() && before.epoch == node.epoch;
         let is_elected = node.is_leader() && !stays_leader;
         if is_elected {
-            Arc::make_mut(history).elections.insert((node.epoch, node.key.id));
+            history.elections.insert((node.epoch, node.key.id));
         }
         if node.leader == Some(node.key)
             && node.high_watermark > history.committed.len().max(before.high_watermark)
             && node.log.starts_with(&history.committed)
         {
-            let history = Arc::make_mut(history);
-            history.committed = node.log[..node.high_watermark].to_vec();
+            history.committed = node.log[..node.high_watermark].into();
             history.committed_in.resize(node.high_watermark, node.epoch);
         }
         if stays_leader && !node.log.starts_with(&before.log) {
-            Arc::make_mut(history).leader_lost_records = true;
+            history.leader_lost_records = true;
         }
         // A new leader may start without a high watermark (kraft/commit/4).
         let may_forget = matches!(action, Action::Restart(_) | Action::LoseDisk(..))
             || is_elected && node.high_watermark == 0;
         if node.high_watermark < before.high_watermark && !may_forget {
-            Arc::make_mut(history).high_watermark_decreased = true;
+            history.high_watermark_decreased = true;
         }
         match action {
-            Action::Append(..) => Arc::make_mut(history).records += 1,
-            Action::TakeSnapshot(_) => Arc::make_mut(history).snapshots += 1,
-            Action::LoseDisk(id, _) => _ = Arc::make_mut(history).wiped.insert(*id),
+            Action::Append(..) => history.records += 1,
+            Action::TakeSnapshot(_) => history.snapshots += 1,
+            Action::LoseDisk(id, _) => _ = history.wiped.insert(*id),
             Action::ChangeVoters(_, voters) => {
                 let committed = &before.log[..before.high_watermark.min(before.log.len())];
                 let is_on = |voters| {
                     is_majority(voters, |voter| state.nodes[usize::from(voter.id)].log.starts_with(committed))
                 };
-                let history = Arc::make_mut(history);
                 let adds = !voters.is_subset(&before.voters) && history.wiped.is_empty();
                 history.added_voter_behind |= adds && is_on(&before.voters) && !is_on(voters);
                 history.changes += 1;

@@ -1,15 +1,17 @@
 //! Renames nodes, so that the search visits only one of the states that differ in nothing else.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use super::{Body, Fetched, Id, Message, Node, Record, ReplicaKey, Role, State, Value, VoterSet};
+use super::bounds::NODES_MAX;
+use super::{Body, Fetched, Id, Message, Node, Record, ReplicaKey, Role, State, Value};
+use crate::collections::{BitSet, List};
 
 /// The least renaming, among those that sort the nodes by what does not depend on names.
 pub(super) fn representative(state: &State) -> State {
-    let ranks: Vec<_> = state.nodes.iter().map(|node| rank(state, node)).collect();
+    let ranks: List<_, NODES_MAX> = state.nodes.iter().map(|node| rank(state, node)).collect();
+    if ranks.is_sorted_by(|one, next| one < next) {
+        return state.clone();
+    }
     let mut least: Option<State> = None;
-    each_sorting(&ranks, &mut Vec::with_capacity(ranks.len()), &mut |names| {
+    each_sorting(&ranks, &mut List::new(), &mut |names| {
         let renamed = if names.is_sorted() { state.clone() } else { Renaming(names).state(state) };
         if least.as_ref().is_none_or(|least| renamed < *least) {
             least = Some(renamed);
@@ -18,28 +20,22 @@ pub(super) fn representative(state: &State) -> State {
     least.expect("some order sorts the nodes")
 }
 
-fn rank(state: &State, node: &Node) -> impl Ord + use<> {
-    let is_own = |key: Option<ReplicaKey>| key.map(|key| key == node.key);
-    let sent = state.network.iter().filter(|message| message.from == node.key).count();
-    let awaited = state.network.iter().filter(|message| message.to == node.key).count();
-    // What changes least often comes first, so that most steps keep the order.
+/// Nodes that differ may have the same rank, which only adds renamings to try.
+fn rank(state: &State, node: &Node) -> u64 {
+    let whose = |key: Option<ReplicaKey>| key.map_or(0, |key| 1 + u8::from(key == node.key));
+    let sent = state.network.iter().filter(|message| message.from == node.key).count() as u8;
+    let awaited = state.network.iter().filter(|message| message.to == node.key).count() as u8;
     let first_led =
         state.history.elections.iter().find(|won| won.1 == node.key.id).map_or(u8::MAX, |won| won.0);
-    let is_prospective = matches!(node.role, Role::Prospective { .. });
-    (
-        first_led,
-        node.log_end(),
-        node.epoch,
-        is_own(node.voted),
-        is_own(node.leader),
-        is_prospective,
-        sent,
-        awaited,
-    )
+    let (end, choices) = (node.log_end(), 3 * whose(node.voted) + whose(node.leader));
+    let is_prospective = matches!(node.role, Role::Prospective { .. }).into();
+    // What changes least often comes first, so that most steps keep the order. It descends, as low ids act first.
+    let (led, end_offset) = (!first_led, end.offset as u8);
+    !u64::from_be_bytes([led, end.epoch, end_offset, node.epoch, choices, is_prospective, sent, awaited])
 }
 
 /// Completes `names`, the new name of each node, in every way that sorts `ranks`.
-fn each_sorting(ranks: &[impl Ord], names: &mut Vec<Id>, visit: &mut impl FnMut(&[Id])) {
+fn each_sorting(ranks: &[u64], names: &mut List<Id, NODES_MAX>, visit: &mut impl FnMut(&[Id])) {
     let Some(rank) = ranks.get(names.len()) else { return visit(names) };
     let first = ranks.iter().filter(|other| *other < rank).count() as Id;
     for name in first..ranks.iter().filter(|other| *other <= rank).count() as Id {
@@ -55,41 +51,32 @@ pub(super) struct Renaming<'a>(&'a [Id]);
 
 impl Renaming<'_> {
     fn state(&self, state: &State) -> State {
-        let mut nodes: Vec<Arc<Node>> = state.nodes.iter().map(|node| self.node(node).into()).collect();
-        nodes.sort_by_key(|node| node.key);
-        let mut history = super::History::clone(&state.history);
+        let mut next = state.clone();
+        next.nodes.iter_mut().for_each(|node| self.node(node));
+        next.nodes.sort_by_key(|node| node.key.id);
+        next.network = state.network.iter().map(|message| self.message(message)).collect();
+        self.keys(&mut next.initial_voters);
+        let history = &mut *next.history;
         history.elections = history.elections.iter().map(|&(epoch, id)| (epoch, self.id(id))).collect();
         history.wiped = history.wiped.iter().map(|&id| self.id(id)).collect();
         self.records(&mut history.committed);
-        State {
-            nodes,
-            network: state.network.iter().map(|message| self.message(message)).collect(),
-            initial_voters: self.voters(&state.initial_voters),
-            history: history.into(),
-        }
+        next
     }
 
-    fn node(&self, node: &Node) -> Node {
-        let mut log = node.log.clone();
-        self.records(&mut log);
-        let role = match &node.role {
-            Role::Prospective { granted } => Role::Prospective { granted: self.keys(granted) },
-            Role::Candidate { granted } => Role::Candidate { granted: self.keys(granted) },
-            Role::Leader { end_offsets } => Role::Leader {
-                end_offsets: end_offsets.iter().map(|(&key, &end)| (self.key(key), end)).collect(),
-            },
-            Role::Unattached | Role::Resigned | Role::Follower { .. } => node.role.clone(),
-        };
-        Node {
-            key: self.key(node.key),
-            voted: node.voted.map(|key| self.key(key)),
-            leader: node.leader.map(|key| self.key(key)),
-            log,
-            snapshot_voters: self.voters(&node.snapshot_voters),
-            role,
-            voters: self.voters(&node.voters),
-            kafka: node.kafka.renamed(self),
-            ..*node
+    fn node(&self, node: &mut Node) {
+        node.key = self.key(node.key);
+        node.voted = node.voted.map(|key| self.key(key));
+        node.leader = node.leader.map(|key| self.key(key));
+        self.records(&mut node.log);
+        self.keys(&mut node.snapshot_voters);
+        self.keys(&mut node.voters);
+        node.kafka.rename(self);
+        match &mut node.role {
+            Role::Prospective { granted } | Role::Candidate { granted } => self.keys(granted),
+            Role::Leader { end_offsets } => {
+                *end_offsets = end_offsets.iter().map(|(&key, &end)| (self.key(key), end)).collect();
+            }
+            Role::Unattached | Role::Resigned | Role::Follower { .. } => {}
         }
     }
 
@@ -101,7 +88,7 @@ impl Renaming<'_> {
             }
             Body::FetchSnapshotResponse { snapshot: Some(snapshot), .. } => {
                 self.records(&mut snapshot.records);
-                snapshot.voters = self.voters(&snapshot.voters);
+                self.keys(&mut snapshot.voters);
             }
             _ => {}
         }
@@ -111,18 +98,13 @@ impl Renaming<'_> {
     fn records(&self, records: &mut [Record]) {
         for record in records {
             if let Value::Voters(voters) = &mut record.value {
-                *voters = self.voters(voters);
+                self.keys(voters);
             }
         }
     }
 
-    pub(super) fn voters(&self, voters: &VoterSet) -> VoterSet {
-        let is_same = voters.iter().all(|&key| voters.contains(&self.key(key)));
-        if is_same { voters.clone() } else { self.keys(voters).into() }
-    }
-
-    pub(super) fn keys(&self, keys: &BTreeSet<ReplicaKey>) -> BTreeSet<ReplicaKey> {
-        keys.iter().map(|&key| self.key(key)).collect()
+    pub(super) fn keys(&self, keys: &mut BitSet<ReplicaKey>) {
+        *keys = keys.iter().map(|&key| self.key(key)).collect();
     }
 
     fn key(&self, key: ReplicaKey) -> ReplicaKey {

@@ -24,6 +24,7 @@ mod story;
 use bounds::Bounds;
 use rules::Rule;
 
+use crate::collections::List;
 use crate::partitions::{PartitionId, Partitions};
 use crate::require;
 
@@ -54,7 +55,7 @@ pub(crate) struct State {
     producers: Vec<Producer>,
     coordinator: Coordinator,
     /// Earlier coordinators, which do not know that they were replaced. They cannot store anything.
-    deposed: Vec<Coordinator>,
+    deposed: List<Coordinator>,
     partitions: Vec<Partition>,
     /// In flight, and no longer awaited by their senders. Sorted.
     delayed: Vec<Request>,
@@ -66,7 +67,7 @@ struct Producer {
     epoch: Epoch,
     /// The request that it repeats until it gets a response.
     awaits: Option<Request>,
-    transactions: Vec<Transaction>,
+    transactions: List<Transaction>,
 }
 
 /// What the application knows of a transaction. It writes at most one record to each partition.

@@ -18,14 +18,14 @@ mod session;
 mod story;
 mod symmetry;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use stateright::{Model, Property};
 
 use Connection::{Connected, Disconnected, Down, Expired, Paused};
 pub(crate) use options::Options;
 pub use options::{Bounds, Rule};
 pub use session::{Connection, Session};
+
+use crate::collections::{BitSet, List, Map, Set, Shared};
 
 /// The specification.
 #[derive(Debug, Clone)]
@@ -36,8 +36,11 @@ pub struct ZooKeeper {
 
 // ---- State ----
 
+// Read `List` as `Vec`, and `Shared<T>` as `T`. A number in a collection's type is a size hint, and no bound.
+
 pub type BrokerId = usize;
 pub type PartitionId = usize;
+pub type BrokerSet = BitSet<BrokerId, u128>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct State {
@@ -46,24 +49,24 @@ pub struct State {
     /// `/controller_epoch`. Its version is the same number.
     pub controller_epoch: u8,
     /// The owner of each `/brokers/ids/N`.
-    pub broker_ids: Vec<Option<Session>>,
+    pub broker_ids: List<Option<Session>>,
     /// The state znode of each partition.
-    pub partitions: Vec<LeaderAndIsr>,
-    pub brokers: Vec<Broker>,
+    pub partitions: List<LeaderAndIsr, 1>,
+    pub brokers: Vec<Shared<Broker>>,
     /// In flight, sorted. They arrive in any order.
-    pub requests: Vec<LeaderAndIsrRequest>,
+    pub requests: List<LeaderAndIsrRequest, 2>,
     pub history: History,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaderAndIsr {
     pub leader: Option<BrokerId>,
     pub leader_epoch: u8,
-    pub isr: BTreeSet<BrokerId>,
+    pub isr: BrokerSet,
     pub zk_version: u8,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaderAndIsrRequest {
     pub to: BrokerId,
     pub controller_epoch: u8,
@@ -84,7 +87,7 @@ pub struct Broker {
     /// The largest that it has seen in a request.
     pub controller_epoch: u8,
     /// What controllers have told it.
-    pub partitions: BTreeMap<PartitionId, LeaderAndIsr>,
+    pub partitions: Map<PartitionId, LeaderAndIsr, 1>,
     /// For the properties: the latest election whose winner it has heard from.
     pub latest_election: u8,
 }
@@ -109,14 +112,14 @@ pub enum Phase {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct ControllerContext {
     pub epoch: u8,
-    pub live_brokers: BTreeSet<BrokerId>,
+    pub live_brokers: BrokerSet,
     /// The brokers whose znode is still the one that it read. This stands for comparing broker epochs.
-    pub same_broker_epoch: BTreeSet<BrokerId>,
+    pub same_broker_epoch: BrokerSet,
     /// The watch on `/brokers/ids` has fired, and its event is in flight.
     pub broker_change: bool,
     /// As it last read or wrote them.
-    pub partitions: Vec<LeaderAndIsr>,
-    pub unsent: BTreeSet<(BrokerId, PartitionId)>,
+    pub partitions: List<LeaderAndIsr, 1>,
+    pub unsent: Set<(BrokerId, PartitionId), 3>,
     /// For the properties: which creation of `/controller` it won, from 1.
     pub election: u8,
 }
@@ -127,7 +130,7 @@ pub struct History {
     /// How often `/controller` was created.
     pub elections: u8,
     /// Who accepted the leadership of each partition in each leader epoch.
-    pub leaders: BTreeMap<(PartitionId, u8), BrokerId>,
+    pub leaders: Map<(PartitionId, u8), BrokerId>,
     pub deposed_controller_acted: bool,
     pub two_leaders_in_an_epoch: bool,
     pub elected_outside_isr: bool,
@@ -172,7 +175,7 @@ impl Broker {
 
 impl ControllerContext {
     /// A broker that is new to the controller will be sent every partition that has had a leader.
-    fn set_live_brokers(&mut self, live: BTreeSet<BrokerId>) {
+    fn set_live_brokers(&mut self, live: BrokerSet) {
         for &to in live.difference(&self.live_brokers) {
             let led = (0..self.partitions.len()).filter(|&id| self.partitions[id].leader_epoch > 0);
             self.unsent.extend(led.map(|partition| (to, partition)));
@@ -185,10 +188,10 @@ impl ControllerContext {
 impl State {
     /// The broker, if it can make a request to ZooKeeper.
     fn connected(&self, id: BrokerId) -> Option<&Broker> {
-        Some(&self.brokers[id]).filter(|broker| broker.connection == Connected)
+        Some(&*self.brokers[id]).filter(|broker| broker.connection == Connected)
     }
 
-    fn registered_brokers(&self) -> BTreeSet<BrokerId> {
+    fn registered_brokers(&self) -> BrokerSet {
         (0..self.brokers.len()).filter(|&id| self.broker_ids[id].is_some()).collect()
     }
 
@@ -203,7 +206,7 @@ impl State {
         let znode = &mut self.partitions[partition];
         self.history.leader_epoch_decreased |= new.leader_epoch < znode.leader_epoch;
         *znode = LeaderAndIsr { zk_version: znode.zk_version + 1, ..new };
-        znode.clone()
+        *znode
     }
 
     fn rename_session(&mut self, old: Session, new: Session) {
@@ -355,7 +358,7 @@ impl ZooKeeper {
             if self.has(Rule::BrokerEpoch) && !bounced.is_empty() {
                 context.set_live_brokers(&context.live_brokers - &bounced);
             } else {
-                context.set_live_brokers(registered.clone());
+                context.set_live_brokers(registered);
                 context.same_broker_epoch = registered;
                 context.broker_change = false;
             }
@@ -402,10 +405,10 @@ impl ZooKeeper {
             }
             // zk-controller/election/3
             if self.has(Rule::ElectionVersion) && known.zk_version != znode.zk_version {
-                next.brokers[id].context.partitions[partition] = znode.clone();
+                next.brokers[id].context.partitions[partition] = *znode;
                 return;
             }
-            let mut new = LeaderAndIsr { leader, ..known.clone() };
+            let mut new = LeaderAndIsr { leader, ..*known };
             // zk-controller/election/4
             if self.has(Rule::LeaderEpochBump) || known.leader_epoch == 0 {
                 new.leader_epoch += 1;
@@ -423,7 +426,7 @@ impl ZooKeeper {
 
     /// zk-controller/election/1: it tells every live broker. This needs no session.
     fn send_leader_and_isr(&self, state: &State, id: BrokerId, to: BrokerId) -> Option<State> {
-        let Broker { connection, context, .. } = &state.brokers[id];
+        let Broker { connection, context, .. } = &*state.brokers[id];
         let &(_, partition) = context.unsent.iter().find(|(broker, _)| *broker == to)?;
         step(state, connection.is_running() && state.brokers[to].connection != Down, |next| {
             next.brokers[id].context.unsent.remove(&(to, partition));
@@ -431,7 +434,7 @@ impl ZooKeeper {
                 to,
                 controller_epoch: context.epoch,
                 partition,
-                state: context.partitions[partition].clone(),
+                state: context.partitions[partition],
                 election: context.election,
             });
             next.requests.sort();
@@ -479,7 +482,7 @@ impl ZooKeeper {
         let stale = self.has(Rule::IsrVersion) && known.zk_version != state.partitions[partition].zk_version;
         let enabled = known.leader == Some(id) && follower != id && known.isr.contains(&follower) && !stale;
         step(state, enabled, |next| {
-            let mut new = known.clone();
+            let mut new = *known;
             new.isr.remove(&follower);
             let written = next.write_partition(partition, new);
             next.brokers[id].partitions.insert(partition, written);
@@ -525,7 +528,7 @@ impl ZooKeeper {
     /// The session outlives the process. Requests to the process are lost.
     fn crash(&self, state: &State, id: BrokerId) -> Option<State> {
         step(state, state.brokers[id].connection != Down, |next| {
-            next.brokers[id] = Broker { connection: Down, ..Broker::default() };
+            next.brokers[id] = Broker { connection: Down, ..Broker::default() }.into();
             next.rename_session(Session::Current(id), Session::Previous(id));
             next.requests.retain(|request| request.to != id);
             next.history.faults += 1;
@@ -593,9 +596,9 @@ impl Model for ZooKeeper {
         let ids = 0..usize::from(self.bounds.brokers);
         let partition = LeaderAndIsr { isr: ids.clone().collect(), ..LeaderAndIsr::default() };
         vec![State {
-            brokers: vec![Broker { registered: true, ..Broker::default() }; ids.len()],
+            brokers: vec![Broker { registered: true, ..Broker::default() }.into(); ids.len()],
             broker_ids: ids.map(|id| Some(Session::Current(id))).collect(),
-            partitions: vec![partition; self.bounds.partitions.into()],
+            partitions: (0..self.bounds.partitions).map(|_| partition).collect(),
             ..State::default()
         }]
     }

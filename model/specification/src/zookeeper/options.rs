@@ -2,7 +2,7 @@
 
 use clap::value_parser;
 
-use super::{Action, Down, Session, State, ZooKeeper};
+use super::{Action, BrokerSet, Down, Session, State, ZooKeeper};
 use crate::check::{Outcome, Search};
 use crate::explain::{self, Switchable};
 
@@ -106,6 +106,9 @@ impl Bounds {
     }
 }
 
+const BROKERS_MAX: usize = 100;
+const _: () = assert!(BROKERS_MAX <= BrokerSet::CAPACITY);
+
 /// The flags of `cargo spec zookeeper`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -113,7 +116,7 @@ pub(crate) struct Options {
     #[arg(long, visible_alias = "flaw", value_name = "RULE", ignore_case = true)]
     without: Option<Rule>,
     /// Brokers. Each is a replica of every partition
-    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=100))]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=BROKERS_MAX as i64))]
     brokers: Option<u8>,
     /// Partitions
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=100))]

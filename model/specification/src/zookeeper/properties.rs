@@ -47,7 +47,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Property<ZooKeeper>> {
         properties.push(Property::<ZooKeeper>::eventually("controller-eventually", |model, state| {
             let controls = |one: &Broker| one.is_controller() && one.context.epoch == state.controller_epoch;
             let all_down = state.brokers.iter().all(|one| one.connection == Down);
-            (state.brokers.iter().any(controls) || all_down) && is_at_rest(model, state)
+            (state.brokers.iter().any(|one| controls(one)) || all_down) && is_at_rest(model, state)
         }));
         // zk-controller/liveness/2: and with leaders that know it, where the ISR has a live member.
         properties.push(Property::<ZooKeeper>::eventually("partition-led-eventually", |model, state| {

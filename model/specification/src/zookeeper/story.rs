@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use highwater_stateright::story::{Event, Lane, LaneKind, LaneView, Mark, Story};
 
 use super::{Action, Broker, Down, LeaderAndIsr, State, recipe};
+use crate::collections::Shared;
 
 /// Each with its name.
 type Lanes = Vec<(String, LaneView)>;
@@ -98,13 +99,13 @@ pub(super) fn controller_lanes(state: &State) -> Lanes {
         ("/brokers/ids", list(state.broker_ids.iter().flatten().map(debug))),
         ("partitions", list(state.partitions.iter().enumerate().map(partition))),
     ];
-    let broker = |(id, broker): (usize, &Broker)| {
+    let broker = |(id, broker): (usize, &Shared<Broker>)| {
         let fields = [
             ("connection", debug(broker.connection)),
             ("expiry-pending", debug(broker.expiry_pending)),
             ("registered", debug(broker.registered)),
             ("own-epoch", debug(broker.context.epoch)),
-            ("live-brokers", debug(&broker.context.live_brokers)),
+            ("live-brokers", debug(broker.context.live_brokers)),
             ("unsent", debug(broker.context.unsent.len())),
             ("seen-epoch", debug(broker.controller_epoch)),
             ("partitions", list(broker.partitions.iter().map(|(&id, known)| partition((id, known))))),

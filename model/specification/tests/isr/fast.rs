@@ -1,7 +1,5 @@
 //! Translates the fast model's parameters, states and steps into the specification's.
 
-use std::collections::BTreeSet;
-
 use clap::ValueEnum;
 use highwater_protocols::isr::{self as fast, state as packed};
 use highwater_specification::isr::*;
@@ -41,7 +39,7 @@ pub(crate) fn specification(bounds: fast::Bounds, rules: fast::Rules) -> Isr {
     }
 }
 
-fn set<T: From<u8> + Ord>(mask: u8) -> BTreeSet<T> {
+fn set<T: From<u8>, S: FromIterator<T>>(mask: u8) -> S {
     (0..8).filter(|bit| mask & 1 << bit != 0).map(T::from).collect()
 }
 
@@ -125,7 +123,7 @@ pub(crate) fn state(model: &Isr, state: &fast::State) -> State {
     messages.sort();
     let leader = id(controller.leader);
     State {
-        brokers: state.nodes[..nodes].iter().map(|node| broker(node, controller, min_isr)).collect(),
+        brokers: state.nodes[..nodes].iter().map(|node| broker(node, controller, min_isr).into()).collect(),
         controller: Controller {
             leader,
             leader_epoch: controller.epoch,
@@ -135,7 +133,7 @@ pub(crate) fn state(model: &Isr, state: &fast::State) -> State {
             last_known_leader: id(controller.leader_of(controller.epoch)).filter(|_| leader.is_none()),
             min_isr,
             fenced: set(controller.fenced),
-            broker_epochs: controller.broker_epochs[..nodes].to_vec(),
+            broker_epochs: controller.broker_epochs[..nodes].into(),
             ..Controller::default()
         },
         messages,
@@ -205,7 +203,7 @@ pub(crate) fn assert_step(
     {
         now = take(model, &now, Action::Receive(fetch.clone()));
     }
-    for id in &now.controller.fenced - &expected.controller.fenced {
+    for &id in now.controller.fenced.difference(&expected.controller.fenced) {
         now = take(model, &now, Action::Unfence(id));
     }
     for (id, broker) in expected.brokers.iter().enumerate() {
@@ -219,6 +217,6 @@ pub(crate) fn assert_step(
         now = take(model, &now, Action::Lose(extra.clone()));
     }
     // The fast model has no such variable.
-    now.history.last_known_leader_lacked.clear();
+    now.history.last_known_leader_lacked = Default::default();
     assert_eq!(now, expected, "{step:?} {model:?}");
 }

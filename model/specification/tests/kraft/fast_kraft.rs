@@ -103,7 +103,7 @@ impl Fast for fast::Kraft {
                 flush(run, node);
                 run.take(Action::Restart(node));
             }
-            FastAction::Wipe { node } => run.take(Action::LoseDisk(node, run.state.initial_voters.clone())),
+            FastAction::Wipe { node } => run.take(Action::LoseDisk(node, run.state.initial_voters)),
             FastAction::Stabilise { .. } => unreachable!("only the liveness search has this step"),
         }
         for (id, (was, is)) in (0..self.bounds().nodes).zip(before.nodes.iter().zip(&after.nodes)) {

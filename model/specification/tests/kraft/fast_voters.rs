@@ -1,7 +1,5 @@
 //! The fast model `kraft-voters`, in which an election is one step, and so is a fetch with its response.
 
-use std::sync::Arc;
-
 use highwater_protocols::family::{Family, Scale};
 use highwater_protocols::kraft_voters::KraftVoters;
 use highwater_protocols::reconfig::{self as fast, Action as FastAction};
@@ -106,7 +104,7 @@ impl Fast for KraftVoters {
             FastAction::Timeout(_) => {}
             FastAction::Depose { node, leader } => return depose(run, node, leader, &readable(self, after)),
             FastAction::Snapshot(node) => run.take(Action::TakeSnapshot(node)),
-            FastAction::Wipe(node) => run.take(Action::LoseDisk(node, run.state.initial_voters.clone())),
+            FastAction::Wipe(node) => run.take(Action::LoseDisk(node, run.state.initial_voters)),
             other => unreachable!("{other:?} is Raft's"),
         }
         true
@@ -145,9 +143,7 @@ fn readable(model: &KraftVoters, state: &fast::State) -> Value {
 }
 
 fn voter_set(voters: fast::Voters) -> VoterSet {
-    Arc::new(
-        voters.entries().map(|(id, is_new)| ReplicaKey { id: id as Id, directory: is_new.into() }).collect(),
-    )
+    voters.entries().map(|(id, is_new)| ReplicaKey { id: id as Id, directory: is_new.into() }).collect()
 }
 
 fn has_other_leader(run: &Run<'_>, voter: Id, candidate: Id) -> bool {
@@ -157,7 +153,7 @@ fn has_other_leader(run: &Run<'_>, voter: Id, candidate: Id) -> bool {
 
 /// A follower grants pre-votes again after its timeout, but a sole voter then elects itself. The fast model assumes an earlier grant.
 fn needs_old_pre_vote(run: &Run<'_>, candidate: Id, voter: Id) -> bool {
-    has_other_leader(run, voter, candidate) && *run.node(voter).voters == [run.node(voter).key].into()
+    has_other_leader(run, voter, candidate) && run.node(voter).voters == [run.node(voter).key].into()
 }
 
 fn elect(run: &mut Run<'_>, id: Id, voters: &[Id], epoch: u8) {

@@ -1,7 +1,5 @@
 //! Kafka's rules.
 
-use std::sync::Arc;
-
 use clap::ValueEnum;
 use highwater_specification::kraft::{Action, Bounds, Difference, Id, Kraft};
 
@@ -47,7 +45,7 @@ fn unread_voters_elect_a_leader_without_a_committed_record() {
     elect(&mut run, 1, 2);
     for voters in [&[1, 2][..], &[1]] {
         fetch(&mut run, 2, 1, 2);
-        run.take(Action::ChangeVoters(1, Arc::new(voters.iter().map(|&id| run.node(id).key).collect())));
+        run.take(Action::ChangeVoters(1, voters.iter().map(|&id| run.node(id).key).collect()));
     }
     fetch(&mut run, 0, 1, 4);
     run.take(Action::Append(1, 4));

@@ -1,7 +1,5 @@
 //! The specification of a partition, with clean elections and a fixed `min.insync.replicas`, refines `proofs/isr.proof`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use highwater_specification::isr::{
     Action, Bounds, Broker, Fetch, Fetched, Isr, Message, Outcome, Proposal, Record, Role, Rule, State,
 };
@@ -9,6 +7,7 @@ use highwater_specification::isr::{
 use crate::evaluate::{Arguments, Value};
 use crate::logs;
 use crate::refinement::{Calls, Facts, Refinement, Refines, Universe, assert_refused};
+use highwater_specification::collections::{BitSet, Map};
 
 impl Refines for Isr {
     fn fixed(&self, name: &str, arguments: Arguments) -> Value {
@@ -92,7 +91,7 @@ fn partition_epoch(epoch: u8) -> Value {
     2 * Value::from(epoch) + 1
 }
 
-fn set(brokers: &BTreeSet<usize>) -> Value {
+fn set(brokers: &BitSet<usize>) -> Value {
     brokers.iter().map(|n| 1 << n).sum()
 }
 
@@ -101,7 +100,7 @@ fn log(records: &[Record]) -> Value {
 }
 
 /// A byte for the partition epoch, one for the ISR, and one for each broker's epoch.
-fn request(proposal: &Proposal, broker_epochs: &BTreeMap<usize, u8>) -> Value {
+fn request(proposal: &Proposal, broker_epochs: &Map<usize, u8, 3>) -> Value {
     let epochs: Value = broker_epochs.iter().map(|(n, &epoch)| Value::from(epoch) << (8 * n)).sum();
     partition_epoch(proposal.partition_epoch) | set(&proposal.isr) << 8 | epochs << 16
 }
@@ -111,7 +110,7 @@ fn map_broker(facts: &mut Facts, n: Value, broker: &Broker, replicas: Value) {
     facts.set("unclean", &[n], broker.unclean);
     facts.set("log", &[n], log(&broker.log));
     facts.set("high_watermark", &[n], broker.high_watermark);
-    for (&m, follower) in &broker.followers {
+    for (&m, follower) in broker.followers.iter() {
         facts.set("fetched", &[n, m], log(&broker.log[..follower.log_end_offset]));
         facts.set("fetched_by", &[n, m], follower.broker_epoch);
     }

@@ -98,7 +98,7 @@ fn map_node(facts: &mut Facts, node: &Node) {
             }
         }
         Role::Leader { end_offsets } => {
-            for (follower, &end) in end_offsets {
+            for (follower, &end) in end_offsets.iter() {
                 facts.set("fetched", &[n, follower.id.into()], log(&node.log[..end]));
             }
         }

@@ -1,13 +1,12 @@
 //! `zk-controller` and the controller's specification.
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use highwater_protocols::family::{Family, Scale};
 use highwater_protocols::zk_controller::{self as fast, BROKERS_MAX, ZkController};
 use highwater_specification::zookeeper::{
-    Bounds, Broker, ControllerContext, History, LeaderAndIsr, LeaderAndIsrRequest, Phase, Rule, State,
-    ZooKeeper,
+    Bounds, Broker, BrokerSet, ControllerContext, History, LeaderAndIsr, LeaderAndIsrRequest, Phase, Rule,
+    State, ZooKeeper,
 };
 
 use crate::{Tied, connection, owner};
@@ -41,8 +40,8 @@ impl Tied for ZkController {
             controller_epoch: state.epoch,
             broker_ids: state.ids[..brokers].iter().copied().map(owner).collect(),
             partitions: state.partitions[..partitions].iter().map(partition).collect(),
-            brokers: state.brokers[..brokers].iter().map(|one| broker(one, partitions)).collect(),
-            requests,
+            brokers: state.brokers[..brokers].iter().map(|one| broker(one, partitions).into()).collect(),
+            requests: requests[..].into(),
             history: History {
                 elections: state.wins,
                 leaders: (0..partitions).flat_map(leaders).collect(),
@@ -57,7 +56,7 @@ impl Tied for ZkController {
     }
 }
 
-fn bits(mask: u8) -> BTreeSet<usize> {
+fn bits(mask: u8) -> BrokerSet {
     (0..8).filter(|bit| mask >> bit & 1 == 1).collect()
 }
 

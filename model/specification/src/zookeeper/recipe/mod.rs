@@ -13,6 +13,7 @@ use stateright::{Model, Property};
 
 use super::Connection::{self, Connected, Disconnected, Down, Expired, Paused};
 use super::{Session, step};
+use crate::collections::List;
 
 pub(crate) use options::Options;
 pub use options::{Bounds, Rule};
@@ -32,9 +33,9 @@ pub type OfferId = usize;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct State {
-    pub candidates: Vec<Candidate>,
+    pub candidates: List<Candidate>,
     /// Every offer that was ever created.
-    pub offers: Vec<Offer>,
+    pub offers: List<Offer, 5>,
     /// ZooKeeper is stopped.
     pub outage: bool,
     /// The fencing token of the last write that the resource accepted.
@@ -42,7 +43,7 @@ pub struct State {
     pub history: History,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Offer {
     pub sequence: u8,
     /// `None` once the offer is deleted.
@@ -398,7 +399,7 @@ impl Model for Recipe {
 
     fn init_states(&self) -> Vec<State> {
         vec![State {
-            candidates: vec![Candidate::default(); self.bounds.candidates.into()],
+            candidates: (0..self.bounds.candidates).map(|_| Candidate::default()).collect(),
             ..State::default()
         }]
     }
