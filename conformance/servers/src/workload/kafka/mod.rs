@@ -322,6 +322,7 @@ impl Workload for Kafka {
             ("metadata.log.segment.ms", "5000".to_owned()),
             ("metadata.max.retention.ms", "5000".to_owned()),
             ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),
+            ("controller.quorum.fetch.max.bytes", [1 << 20, 2048][(seed % 2) as usize].to_string()),
             ("group.consumer.assignment.interval.ms", one_of(&[0, 200])),
             ("group.consumer.max.session.timeout.ms", "1800000".to_owned()),
             ("group.initial.rebalance.delay.ms", one_of(&[0, 100])),

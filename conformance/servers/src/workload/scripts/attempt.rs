@@ -95,6 +95,8 @@ pub(super) struct Progress {
     pub(super) waits_for: String,
     /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
     pub(super) is_disturbed: bool,
+    /// Whether its wrong response is a violation without being repeated.
+    pub(super) is_conclusive: bool,
     pub(super) end: Option<Step>,
     /// Whether it relies on which node leads.
     pub(super) has_roles: bool,
@@ -165,6 +167,16 @@ impl Attempt {
     /// A wrong response no longer counts.
     pub(in crate::workload) fn disturb(&self) {
         lock(&self.progress).is_disturbed = true;
+    }
+
+    /// Like [`same`], for acknowledged data, which no election or delay may change. One difference is a violation.
+    pub(in crate::workload) fn same_data<T: PartialEq + Debug>(
+        &self,
+        step: &str,
+        found: T,
+        expected: T,
+    ) -> Step {
+        same(step, found, expected).inspect_err(|_| lock(&self.progress).is_conclusive = true)
     }
 
     /// A failure counts only if the script ends, or calls [`Self::end_deadline`], within this time.

@@ -4,7 +4,7 @@
 //! that a restart loses. In a script each response is known. All scripts run at once, and share the same faults.
 //!
 //! An election that nobody asked for can change a response. So a script that fails runs again under new names, and only a
-//! failure that repeats is a violation.
+//! failure that repeats is a violation, unless it is [damaged data](Attempt::same_data).
 
 mod attempt;
 mod left_out;
@@ -121,7 +121,10 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             );
             let repeats = script.wrong.iter().filter(|step| Some(*step) == script.wrong.last()).count();
             // The others go on, since the user may have accepted this failure.
-            match repeats == WRONG_RESPONSES || script.waits_in_vain == WAITS_IN_VAIN {
+            match progress.is_conclusive
+                || repeats == WRONG_RESPONSES
+                || script.waits_in_vain == WAITS_IN_VAIN
+            {
                 true => {
                     statuses.record_script(&script.name, None);
                     statuses.violate(script.requirement, found);

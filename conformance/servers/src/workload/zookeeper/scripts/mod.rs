@@ -6,6 +6,7 @@ mod connections;
 mod expiry;
 mod pipelines;
 mod sessions;
+mod snapshots;
 mod watches;
 mod znodes;
 
@@ -32,6 +33,7 @@ impl Scripted for ZooKeeper {
     const SCRIPTS: Table<Script> = table! {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
         ZNODES => pipelines::{refilled_container};
+        ZNODES => snapshots::{fuzzy_snapshot};
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};

@@ -181,7 +181,7 @@ pub(super) async fn large_znodes(s: &mut Script) -> Step {
         for (step, path) in (1..).zip(&paths) {
             let found = client.ok("a megabyte", Request::GetData(reading(path))).await?;
             let is_intact = matches!(found, Response::GetData(it) if it.data == Some(data(step)));
-            same("whether a megabyte is intact", is_intact, true)?;
+            s.attempt.same_data("whether a megabyte is intact", is_intact, true)?;
         }
     }
     Ok(())
