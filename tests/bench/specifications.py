@@ -7,13 +7,13 @@ Every search is exhaustive and must hold. The two of a pair run in turns, and ea
 import argparse
 import json
 import shlex
-import statistics
 import subprocess
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
 from checker import cpu_seconds
+from figures import spread
 
 # The arguments of `cargo spec` and of `highwater check`. A packed model's steps are coarser, so where the same bounds would
 # leave it too few states to outweigh its start, it gets larger ones.
@@ -47,14 +47,10 @@ def search(command: list[str]) -> Search:
     return Search({kind: sum(run[kind] for run in runs) for kind in ("unique", "generated")}, cpu_seconds() - before)
 
 
-def spread(values: list[float], digits: int) -> str:
-    return f"{statistics.median(values):.{digits}f} ({min(values):.{digits}f} to {max(values):.{digits}f})"
-
-
 def compared(turns: list[tuple[Search, Search]], kind: str) -> list[str]:
     """The cells for both costs per state of this kind, and for their ratio."""
     plain, packed = ([1e6 * run.cpu_seconds / run.states[kind] for run in side] for side in zip(*turns, strict=True))
-    return [spread(plain, 2), spread(packed, 2), spread([one / other for one, other in zip(plain, packed, strict=True)], 1)]
+    return [spread(plain), spread(packed), spread([one / other for one, other in zip(plain, packed, strict=True)])]
 
 
 def main() -> None:
