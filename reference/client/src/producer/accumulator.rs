@@ -67,6 +67,10 @@ impl Closed {
         self.bytes.len()
     }
 
+    fn identity(&self) -> Option<Identity> {
+        self.sequence.map(|(identity, _)| identity)
+    }
+
     /// Stamps the batch with a producer identity and base sequence.
     fn place(&mut self, identity: Identity, sequence: i32) {
         let mut bytes = Vec::from(std::mem::take(&mut self.bytes));
@@ -89,6 +93,9 @@ struct Lane {
     /// The producer epoch that `next_sequence` belongs to.
     epoch: Option<Identity>,
     next_sequence: i32,
+    /// Whether the broker would refuse a new batch that overtakes those in flight. It must know the producer
+    /// for that, and they must all be of `epoch`.
+    is_ordered: bool,
 }
 
 /// The batches of all partitions.
@@ -294,11 +301,10 @@ impl Accumulator {
             (false, _) => true,
             // A retry is sent only if no older batch is in flight.
             (true, Some(_)) => lane.under_way.iter().all(|other| batch.number < *other),
-            // A new epoch starts only when nothing from the old one is in flight.
             (true, None) => {
                 lane.under_way.len() < BATCHES_KNOWN
                     && self.identity.is_some()
-                    && (lane.epoch == self.identity || lane.under_way.is_empty())
+                    && (lane.under_way.is_empty() || lane.is_ordered && lane.epoch == self.identity)
             }
         }
     }
@@ -322,6 +328,7 @@ impl Accumulator {
             batch.place(identity?, lane.next_sequence);
             lane.next_sequence = add(lane.next_sequence, batch.count);
         }
+        lane.is_ordered &= batch.identity() == lane.epoch;
         batch.attempts += 1;
         batch.not_before = None;
         lane.under_way.push(batch.number);
@@ -340,6 +347,9 @@ impl Accumulator {
     /// Completes a batch. Returns the buffer space that it frees.
     pub(super) fn end(&mut self, batch: Closed, outcome: Result<(i64, i64), ClientError>) -> usize {
         self.landed(&batch);
+        if let Some(lane) = self.lanes.get_mut(&batch.partition) {
+            lane.is_ordered = outcome.is_ok() && batch.identity() == lane.epoch;
+        }
         self.finish(batch, outcome)
     }
 
@@ -419,4 +429,62 @@ impl Accumulator {
 fn add(sequence: i32, count: i32) -> i32 {
     let sum = i64::from(sequence) + i64::from(count);
     i32::try_from(sum % (i64::from(i32::MAX) + 1)).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: Identity = Identity { id: 7, epoch: 0 };
+
+    fn with_batches(count: usize) -> Accumulator {
+        let mut all = Accumulator::new(&ProducerConfig { batch_bytes: 1, ..ProducerConfig::default() });
+        all.identity = Some(FIRST);
+        let asked = Instant::now();
+        let topic = Topic { id: Default::default(), is_internal: false, partitions: BTreeMap::new(), asked };
+        for _ in 0..count {
+            all.append(&Record::new("t", "v").partition(0), &topic, 0, 1, asked).unwrap();
+        }
+        all
+    }
+
+    fn next(all: &mut Accumulator) -> Option<Closed> {
+        all.take(&TopicPartition::new("t", 0), usize::MAX, Instant::now())
+    }
+
+    fn deliver(all: &mut Accumulator) {
+        let batch = next(all).unwrap();
+        all.end(batch, Ok((0, -1)));
+    }
+
+    /// A broker that refuses it, such as one that does not lead yet, would accept the second with any sequence.
+    #[test]
+    fn first_batch_goes_alone() {
+        let mut all = with_batches(9);
+        let first = next(&mut all).unwrap();
+        assert!(next(&mut all).is_none());
+        all.end(first, Ok((0, -1)));
+        assert_eq!(std::iter::from_fn(|| next(&mut all)).count(), BATCHES_KNOWN);
+    }
+
+    /// The broker would refuse the retry for its epoch, and accept the new batch.
+    #[test]
+    fn new_batch_waits_for_a_retry_from_the_last_epoch() {
+        let mut all = with_batches(4);
+        deliver(&mut all);
+        let (mut refused, unanswered) = (next(&mut all).unwrap(), next(&mut all).unwrap());
+        all.next_epoch(FIRST);
+        refused.sequence = None;
+        all.again(refused, Instant::now());
+        all.again(unanswered, Instant::now());
+        deliver(&mut all);
+
+        let mut retry = next(&mut all).unwrap();
+        assert_eq!(retry.identity(), Some(FIRST));
+        assert!(next(&mut all).is_none());
+        retry.sequence = None;
+        all.again(retry, Instant::now());
+        deliver(&mut all);
+        assert_eq!(next(&mut all).unwrap().sequence, Some((Identity { epoch: 1, ..FIRST }, 2)));
+    }
 }

@@ -13,7 +13,8 @@
 //!
 //! # Invariants
 //! - A partition's records are written in the order in which [`Producer::send`] returned. A batch is retried
-//!   only if no older one is in flight.
+//!   only if no older one is in flight. No new batch follows a partition's first, or a retry from an earlier
+//!   producer epoch, before that has its response.
 //! - An idempotent producer writes no record twice. A batch gets new sequence numbers only after the broker
 //!   has said that the old ones were not written. As in Kafka, a copy on a deposed leader can still come
 //!   back if that replica is elected again before it truncates.
