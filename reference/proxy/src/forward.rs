@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::arrivals::Arrivals;
 use crate::checks::Link;
 use crate::message::{Kind, Message, Peer, Side};
 use crate::messages::{Holding, Shared};
@@ -83,8 +84,7 @@ struct Pump<'a> {
     from: OwnedReadHalf,
     to: OwnedWriteHalf,
     incoming: BytesMut,
-    /// When the last of `incoming` was read.
-    arrived: Instant,
+    arrivals: Arrivals,
     /// How many bytes pass before the next message begins.
     unframed: usize,
     /// Small messages that are written together.
@@ -99,8 +99,9 @@ impl<'a> Pump<'a> {
         to: OwnedWriteHalf,
         read: &[u8],
     ) -> Self {
-        let (incoming, arrived) = (read.into(), Instant::now());
-        Self { both, direction, from, to, incoming, arrived, unframed: 0, outgoing: Vec::new() }
+        let (incoming, mut arrivals) = (read.into(), Arrivals::default());
+        arrivals.note(0, read.len(), Instant::now());
+        Self { both, direction, from, to, incoming, arrivals, unframed: 0, outgoing: Vec::new() }
     }
 
     async fn run(mut self) -> io::Result<()> {
@@ -262,7 +263,8 @@ impl<'a> Pump<'a> {
             (Action::Drop, _) => Err(End::Abort(io::ErrorKind::ConnectionAborted.into())),
             (Action::Hold, Some(holding)) => self.hold(&bytes, holding, None, resend).await,
             (Action::Delay(time), Some(holding)) => {
-                self.hold(&bytes, holding, Some(self.arrived + time), resend).await
+                let due = self.arrivals.time(self.incoming.len()) + time;
+                self.hold(&bytes, holding, Some(due), resend).await
             }
             (Action::Repeat | Action::Copy, holding) => {
                 self.send(&bytes).await?;
@@ -338,7 +340,7 @@ impl<'a> Pump<'a> {
             self.incoming.reserve(BUFFER);
         }
         match self.from.read_buf(&mut self.incoming).await {
-            Ok(1..) => self.arrived = Instant::now(),
+            Ok(count @ 1..) => self.arrivals.note(self.incoming.len() - count, count, Instant::now()),
             _ => self.both.closed.send_modify(|closed| closed[self.direction as usize] = true),
         }
     }
@@ -347,6 +349,7 @@ impl<'a> Pump<'a> {
     async fn fill(&mut self) -> Result<(), End> {
         self.flush().await?;
         let before = self.incoming.len();
+        self.arrivals.clear();
         self.read().await;
         self.until_open().await?;
         if self.incoming.len() == before && self.has_sender_closed() { Err(End::Sender) } else { Ok(()) }

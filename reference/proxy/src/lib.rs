@@ -17,6 +17,7 @@
 //! - Without rules, only what the checks need is buffered and decoded. Produced and consumed records are streamed.
 //! - The checks see what a node sent, not what a rule made of it.
 
+mod arrivals;
 mod checks;
 mod forward;
 mod message;
