@@ -209,6 +209,11 @@ trait Workload: Sized {
         Ok(())
     }
 
+    /// Plays faults that only this protocol has, before the drawn ones. Leaves none in effect.
+    async fn inject_own_faults(&self, _: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
+        Ok(())
+    }
+
     /// Called before a sequence of faults. Starts a limited amount of work that they are to interrupt.
     fn begin_faults(&self) {}
 

@@ -162,27 +162,33 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         Ok(())
     }
 
-    /// Stops a node cleanly if it can be, and otherwise kills it.
-    pub(super) async fn stop(&mut self, node: Node) -> Result<(), Stop> {
+    /// Stops a node cleanly if it can be, and otherwise kills it. Returns whether it has exited by itself.
+    pub(super) async fn stop(&mut self, node: Node) -> Result<bool, Stop> {
+        self.stop_within(node, STOP_TIMEOUT).await
+    }
+
+    /// Like [`Self::stop`], with another time until the kill.
+    pub(super) async fn stop_within(&mut self, node: Node, time: Duration) -> Result<bool, Stop> {
         if !self.can(Capability::GracefulStop) {
-            return self.kill(&[node]);
+            return self.kill(&[node]).map(|()| false);
         }
         if self.take_down(&[node]).is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         self.watch()?;
         let pending = self.record(Action::Stop, vec![node], Vec::new());
         let stopped = match &mut self.nodes {
-            Some(nodes) => nodes.stop_within(node, STOP_TIMEOUT).await,
+            Some(nodes) => nodes.stop_within(node, time).await,
             None => Ok(true),
         };
-        match stopped.map_err(|fault| Stop::Inconclusive(fault.to_string()))? {
+        let has_exited = stopped.map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
+        match has_exited {
             true => pending.ok(|_| {}),
             false => {
                 pending.end(Outcome::Unknown, Some("it did not exit, and was killed".to_owned()), |_| {})
             }
         }
-        Ok(())
+        Ok(has_exited)
     }
 
     pub(super) fn start(&mut self, nodes: &[Node]) -> Result<(), Stop> {

@@ -14,7 +14,7 @@ use super::{
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
-const FAILOVER: Duration = Duration::from_secs(12);
+pub(super) const FAILOVER: Duration = Duration::from_secs(12);
 
 /// The next sequence waits for a client that has not succeeded for this long.
 pub(super) const STALLED: Duration = Duration::from_secs(8);
@@ -137,6 +137,7 @@ pub(super) async fn run<W: Workload>(
     let possible: Vec<Sequence> =
         possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).collect();
     let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng, turns }, Vec::new());
+    workload.inject_own_faults(schedule.nemesis).await?;
     while Instant::now() < end {
         // Drawing without replacement gives a short round every kind of sequence.
         if next.is_empty() {
@@ -489,7 +490,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                         && node == followers[0]
                         && self.workload.health().await.is_ok()
                     {
-                        true => self.nemesis.stop(node).await?,
+                        true => _ = self.nemesis.stop(node).await?,
                         false => self.nemesis.kill(&[node])?,
                     }
                     self.wait(1500).await?;

@@ -13,6 +13,7 @@ mod lookups;
 mod members;
 mod minority;
 mod producers;
+mod quorum;
 mod read_committed;
 mod readers;
 mod reassignments;
@@ -20,6 +21,7 @@ mod retention;
 mod scripts;
 mod sessions;
 mod settling;
+mod shutdown;
 mod strict_offsets;
 mod support;
 mod topics;
@@ -408,6 +410,11 @@ impl Workload for Kafka {
             // Without a quorum there is no response to wait for.
             drop(self.client("admin").ask(node, request, i16::MAX, client::TIMEOUT / 10).await);
         }
+    }
+
+    async fn inject_own_faults(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        quorum::skip_epoch(self, nemesis).await?;
+        shutdown::run(self, nemesis).await
     }
 
     fn begin_faults(&self) {

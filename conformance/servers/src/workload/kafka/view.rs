@@ -43,7 +43,8 @@ struct NodeView {
     requested: Time,
     /// Why that request failed. The rest is then from an earlier one.
     failure: Option<Failure>,
-    brokers: usize,
+    /// `None` for one that is no node of the cluster.
+    brokers: Vec<Option<Node>>,
     /// By their names in the history.
     topics: BTreeMap<String, TopicView>,
 }
@@ -83,6 +84,22 @@ impl View {
     /// Whether a node failed to respond to the last request.
     pub(super) fn is_silent(&self, node: Node) -> bool {
         self.nodes.get(&node).is_none_or(|view| view.failure.is_some())
+    }
+
+    /// Whether a node responds, and lists this broker.
+    pub(super) fn lists(&self, node: Node, broker: Node) -> bool {
+        !self.is_silent(node) && self.nodes[&node].brokers.contains(&Some(broker))
+    }
+
+    /// A replicated partition for which a node that responds names this leader.
+    pub(super) fn partition_led_by(&self, node: Node, leader: Node) -> Option<String> {
+        self.nodes.get(&node).filter(|view| view.failure.is_none())?.topics.iter().find_map(
+            |(name, topic)| {
+                let mut all = topic.partitions.iter();
+                let (index, _) = all.find(|(_, it)| it.leader == Some(leader) && it.isr.len() > 1)?;
+                Some(format!("{name}-{index}"))
+            },
+        )
     }
 
     /// The description with the newest leader epoch. Without epochs, the one that most responding nodes give.
@@ -189,8 +206,8 @@ impl View {
             if let Some(failure) = &view.failure {
                 return Err(format!("Metadata at n{node}: {failure}"));
             }
-            if view.brokers != nodes.len() {
-                return Err(format!("n{node} lists {} of {} brokers", view.brokers, nodes.len()));
+            if view.brokers.len() != nodes.len() {
+                return Err(format!("n{node} lists {} of {} brokers", view.brokers.len(), nodes.len()));
             }
             for (name, index, partition) in view
                 .topics
@@ -252,7 +269,8 @@ pub(super) async fn poll(mut client: Client, node: Node) {
                 record_changes(&client, node, requested, &view.topics, &topics);
                 all.note_leaderless(&topics);
                 let view = all.nodes.entry(node).or_default();
-                (view.brokers, view.topics) = (response.brokers.len(), topics);
+                view.brokers = response.brokers.iter().map(|it| client.node_of(it.node_id)).collect();
+                view.topics = topics;
             }
         }
         sleep(POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown }).await;

@@ -29,6 +29,8 @@ pub(in crate::workload) enum Stage {
     NodeLost,
     /// It is still down. In some clusters the others have just been killed and started again.
     StillLost,
+    /// It has been started. Its leaders do not hear it yet.
+    Returned,
     /// All nodes have restarted, and are in sync.
     Restarted,
 }
@@ -42,6 +44,7 @@ impl Stage {
             Self::Rejoined => ", after a node was cut off",
             Self::NodeLost => ", after the loss of a node",
             Self::StillLost => ", before a lost node returns",
+            Self::Returned => ", before a lost node has caught up",
             Self::Restarted => ", after the restart",
         }
     }

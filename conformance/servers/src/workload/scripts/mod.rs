@@ -91,6 +91,11 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
         all.truncate(judged);
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
+            if let (Some(Err(End::Unsupported(_) | End::NotDrawn(_))), Some(last)) =
+                (&progress.end, &script.last)
+            {
+                statuses.note(format!("could not be tried again: {last}"));
+            }
             let found = match progress.end {
                 Some(Ok(())) => {
                     statuses.record_script(&script.name, None);

@@ -141,6 +141,15 @@ impl<W: Scripted> Stages<'_, '_, W> {
             self.nemesis.start(&lost.map(|lost| self.nemesis.others(lost)).unwrap_or_default())?;
         }
         self.enter(Stage::StillLost, lost).await?;
+        if let Some(node) = lost.filter(|_| self.is_awaited(Stage::Returned)) {
+            if !self.nemesis.has_proxies() {
+                self.leave_out(Stage::Returned, "the nodes have no proxies");
+            }
+            self.nemesis.add_rule(&rule_for(W::UNHEARD_FOLLOWER, node, node))?;
+            self.nemesis.repair()?;
+            self.enter(Stage::Returned, lost).await?;
+            self.nemesis.release();
+        }
         for node in nodes.into_iter().filter(|_| restarts && is_clean) {
             self.nemesis.repair()?;
             self.workload.await_health(self.nemesis).await?;

@@ -7,7 +7,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
 
 use super::records::{FILLER, batch_from, batch_of};
-use super::script::{HOUR_MS, Script, needs};
+use super::script::{HOUR_MS, LONG_MS, Script, needs};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
@@ -34,7 +34,10 @@ impl Script {
         config: &[(&str, &str)],
     ) -> Step {
         self.needs_setting(RETENTION_INTERVAL)?;
-        let config = [config, &[SEGMENTS]].concat();
+        let mut config = config.to_vec();
+        if config.iter().all(|it| it.0 != SEGMENTS.0) {
+            config.push(SEGMENTS);
+        }
         let created = match nodes {
             Some(nodes) => self.create_replicas(nodes, &config).await,
             None => self.create(&config).await,
@@ -56,7 +59,7 @@ impl Script {
     }
 
     /// Waits until the log starts at this offset, where it must stay.
-    async fn await_start(&mut self, step: &str, offset: i64) -> Step {
+    pub(super) async fn await_start(&mut self, step: &str, offset: i64) -> Step {
         eventually!(self, step, self.offset(EARLIEST).await?.min(offset), offset);
         sleep_ms(INTERVAL_MS).await;
         same(step, self.offset(EARLIEST).await?, offset)
@@ -190,6 +193,8 @@ pub(super) async fn producer_expiry(s: &mut Script) -> Step {
     }
     open.end(s, false).await?;
     s.await_stable().await?;
+    let is_renewed = s.producer_state(open.id).await?.map(|it| it.last_timestamp > now() - 20 * HOUR_MS);
+    same("whether a marker renews its producer", is_renewed, Some(true))?;
     same("the committed keys", s.keys(true).await?.as_str(), "")
 }
 
@@ -210,8 +215,9 @@ pub(super) async fn segment_age(s: &mut Script) -> Step {
 }
 
 /// `max.compaction.lag.ms` overrules `min.cleanable.dirty.ratio`. Lookups by time then find what is left.
+/// `retention.bytes` does not apply.
 pub(super) async fn compaction_deadline(s: &mut Script) -> Step {
-    s.create_segmented(&[COMPACT[0], ("min.cleanable.dirty.ratio", "1")]).await?;
+    s.create_segmented(&[COMPACT[0], ("min.cleanable.dirty.ratio", "1"), ("retention.bytes", "1")]).await?;
     let first = now() - 2 * HOUR_MS;
     for (offset, key) in (0..).zip(["a", "b", "a", "a", "c", "c"]) {
         s.append(s.produce(batch_of(key, &[first + offset])), offset).await?;
@@ -291,4 +297,71 @@ pub(super) async fn former_compaction(s: &mut Script) -> Step {
     s.await_stage(Stage::Restarted).await?;
     s.ok("a record", s.produce_one("a")).await?;
     s.await_compaction("a b c a", "a b c a").await
+}
+
+/// A topic becomes compacted. The next pass is due once the dirty bytes outweigh the clean ones.
+pub(super) async fn dirty_ratio(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    s.create_segmented_on(Some(&nodes[..1]), &[("min.cleanable.dirty.ratio", "0.5")]).await?;
+    for key in "a a b c d e f g h".split(' ') {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    s.ok("another policy", s.alter(SET, "cleanup.policy", "compact")).await?;
+    eventually!(s, "the keys after the first pass", s.keys(false).await?, "a b c d e f g h".to_owned());
+    // Four batches are dirty then, and seven clean.
+    for key in ["a", "i", "j", "k"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    sleep_ms(2 * INTERVAL_MS).await;
+    same("the keys below the dirty ratio", s.keys(false).await?.as_str(), "a b c d e f g h a i j k")?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.roll().await?;
+    s.roll().await?;
+    eventually!(
+        s,
+        "the keys above the dirty ratio",
+        s.keys(false).await?,
+        "b c d e f g h a i j k".to_owned()
+    );
+    Ok(())
+}
+
+/// `max.compaction.lag.ms` closes a segment that is far from full.
+pub(super) async fn overdue_segment(s: &mut Script) -> Step {
+    s.needs_setting(RETENTION_INTERVAL)?;
+    let nodes = s.client.shared.context.nodes();
+    s.create_replicas(&nodes[..1], &[COMPACT[0], COMPACT[1], ("max.compaction.lag.ms", HOUR)]).await?;
+    s.append(s.produce(batch_of("a", &[now() - 2 * HOUR_MS; 2])), 0).await?;
+    s.append(s.produce_one("b"), 2).await?;
+    eventually!(s, "the keys after the deadline", s.keys(false).await?, "a b".to_owned());
+    Ok(())
+}
+
+/// A log with both policies is compacted from a start within a segment. A new replica then finds a producer's sequence in
+/// what is left of its aborted batch.
+pub(super) async fn both_policies(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &[("cleanup.policy", "delete,compact"), COMPACT[1]]).await?;
+    for key in ["deleted", "a"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    s.ok("a topic with both policies", s.delete_records(1)).await?;
+    s.ok("two records", s.produce(batch_of("b", &[now(); 2]))).await?;
+    producer.write(s, "a").await?;
+    producer.end(s, false).await?;
+    s.await_stable().await?;
+    s.roll().await?;
+    eventually!(s, "the keys after compaction", s.keys_from(1, 1, false).await?, "a b".to_owned());
+    same("the log start after compaction", s.offset(EARLIEST).await?, 1)?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.move_to(&nodes[nodes.len() - 1..]).await?;
+    let found =
+        s.producer_state(producer.id).await?.map(|it| (it.last_sequence, it.current_txn_start_offset));
+    same("the last sequence and the open transaction after an emptied batch", found, Some((0, -1)))?;
+    producer.write(s, "c").await?;
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    same("the committed keys", s.keys_from(1, 1, true).await?.as_str(), "a b c")
 }

@@ -18,7 +18,7 @@ use crate::workload::kafka::admin::TOPIC;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 /// The type of a broker in requests about settings, and the source of a default of all brokers.
-const BROKER: i8 = 4;
+pub(super) const BROKER: i8 = 4;
 const OF_CLUSTER: i8 = 3;
 
 /// The type of a controller's endpoint.

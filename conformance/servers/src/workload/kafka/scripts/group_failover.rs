@@ -8,14 +8,14 @@ use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
-use crate::workload::kafka::consumer_members::LEAVE;
+use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 /// The stages in which a [moving group](Script::moving_group) has a new coordinator.
 pub(super) const TERMS: [Stage; 4] = [Stage::Healthy, Stage::Isolated, Stage::Rejoined, Stage::Restarted];
 
 /// The type of a group in FindCoordinator.
-const GROUP_KEY: i8 = 0;
+pub(super) const GROUP_KEY: i8 = 0;
 
 /// More than the default of `message.max.bytes`.
 const OVERSIZE: usize = 1_100_000;
@@ -194,6 +194,7 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     classic.join_alone(s).await?;
 
     let [mut first, mut second] = ["a", "b"].map(|id| Consumer::new(s, id));
+    first.join.instance_id = Some("instance".into());
     let mut large = second.full();
     let names = (0..OVERSIZE / 20_000).map(|number| format!("{number:020000}").as_str().into());
     large.subscribed_topic_names.get_or_insert_default().extend(names);
@@ -202,8 +203,16 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     s.ok("the last member", classic.leave()).await?;
     s.settle(&mut [&mut first], &[2]).await?;
     let before = s.describe_consumers().await?;
-    fails(s, large).await?;
+    fails(s, large.clone()).await?;
     same("the group after a refused join", s.describe_consumers().await?, before)?;
+    s.settle(&mut [&mut first, &mut second], &[1, 1]).await?;
+    s.ok("leaving for a while", first.bare(LEAVE_STATIC)).await?;
+    let before = s.describe_consumers().await?;
+    (large.member_id, large.instance_id) = ("c".into(), first.join.instance_id.clone());
+    fails(s, large).await?;
+    same("the group after a refused successor", s.describe_consumers().await?, before)?;
+    (first.join.member_id, first.epoch) = ("d".into(), 0);
+    first.assigned.clear();
     s.settle(&mut [&mut first, &mut second], &[1, 1]).await?;
     same("the offsets after a refused upgrade", s.offsets().await?, vec![1])
 }

@@ -5,14 +5,14 @@ use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;
 use highwater_wire::messages::describe_topic_partitions::response::DescribeTopicPartitionsResponsePartition;
-use highwater_wire::messages::fetch::request::ReplicaState;
 use highwater_wire::messages::{
     DeleteRecordsRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
 };
 
-use super::records::DEBUGGING;
-use super::script::{LONG_MS, Script, needs};
+use super::records::{DEBUGGING, batch_of};
+use super::script::{HOUR_MS, LONG_MS, Script, needs};
 use super::topics::{PREFERRED, SET, UNCLEAN};
+use crate::client::now;
 use crate::workload::kafka::UNCLEAN_INTERVAL;
 use crate::workload::kafka::readers::FROM_FOLLOWERS;
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
@@ -45,13 +45,13 @@ impl Script {
     }
 
     /// A replica's end, with its uncommitted records.
-    async fn log_end(&mut self, node: Node) -> Step<i64> {
+    pub(super) async fn log_end(&mut self, node: Node) -> Step<i64> {
         let request = ListOffsetsRequest { replica_id: DEBUGGING, ..self.look_up(LATEST, -1) };
         self.node = Some(node);
         Ok(self.ok("any replica", request).await?.offset)
     }
 
-    async fn append_uncommitted(&mut self, key: &str, offset: i64) -> Step {
+    pub(super) async fn append_uncommitted(&mut self, key: &str, offset: i64) -> Step {
         self.append(ProduceRequest { acks: 1, ..self.produce_one(key) }, offset).await
     }
 
@@ -78,6 +78,17 @@ pub(super) async fn lagging_replica(s: &mut Script) -> Step {
     s.gets("a replica that lags", s.elect(PREFERRED, 0), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE).await?;
     same("the number of moves", s.reassignments().await?.len(), 1)?;
     s.await_offline().await?;
+    // Without a leader, a replica serves what a follower would.
+    s.log_end(lagging).await?;
+    let refused = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    for (version, code) in [(FROM_FOLLOWERS, ErrorCode::NONE), (FROM_FOLLOWERS - 1, refused)] {
+        (s.node, s.version) = (Some(lagging), Some(version));
+        s.gets("a partition without a leader", s.fetch(1), code).await?;
+    }
+    s.node = Some(lagging);
+    s.gets("a partition without a leader", s.look_up(LATEST, -1), refused).await?;
+    s.node = Some(lagging);
+    s.gets("a partition without a leader", s.delete_records(0), refused).await?;
 
     s.await_stage(Stage::Rejoined).await?;
     s.await_isr(&[lagging]).await?;
@@ -122,6 +133,9 @@ async fn fall_below_minimum(s: &mut Script) -> Step<Roles> {
 /// A replica that left an ISR below its minimum has all committed records, and takes over (KIP-966).
 pub(super) async fn eligible_replica(s: &mut Script) -> Step {
     let Roles { isolated, lagging, .. } = fall_below_minimum(s).await?;
+    for (key, value) in [(MIN_ISR, "2"), ("flush.ms", "10")] {
+        s.ok("a setting that leaves the minimum as it is", s.alter(SET, key, value)).await?;
+    }
     s.await_stage(Stage::Isolated).await?;
     s.await_takeover().await?;
     same("the leader and the eligible replicas", s.candidates().await?, (Some(lagging), vec![isolated]))?;
@@ -221,13 +235,19 @@ pub(super) async fn handover(s: &mut Script) -> Step {
     s.create_in_sync(&[isolated, spare, lagging], "1").await?;
 
     s.await_stage(Stage::Lagging).await?;
-    let (mut producer, mut consumer, write) = (s.fork(), s.fork(), s.produce_one("a"));
+    let time = now() + HOUR_MS / 2;
+    let (mut producer, mut consumer, write) = (s.fork(), s.fork(), s.produce(batch_of("a", &[time])));
     let read = FetchRequest { max_wait_ms: LONG_MS, min_bytes: 1 << 20, ..s.fetch(1) };
     consumer.version = Some(FROM_FOLLOWERS - 1);
     let hand_over = async {
         eventually!(s, "a follower's end", s.log_end(spare).await?, 2);
         s.move_to(&[spare, isolated, lagging]).await?;
-        same("the end at a new leader", s.offset(LATEST).await?, 2)?;
+        let [mut stable, mut by_time] = [(); 2].map(|()| s.fork());
+        same(
+            "the end, the last stable offset and the last record at a new leader",
+            tokio::try_join!(s.offset(LATEST), stable.committed_offset(LATEST), by_time.offset(time))?,
+            (2, 2, 1),
+        )?;
         s.attempt.note_wait("the responses of a former leader".to_owned())
     };
     let (_, read, ()) = tokio::try_join!(
@@ -295,42 +315,4 @@ pub(super) async fn deleted_while_waiting(s: &mut Script) -> Step {
         }
     )?;
     same("whether one replica confirms a deletion", deleted.is_some_and(|it| it.0 == ErrorCode::NONE), false)
-}
-
-/// The script sends the fetches that a lagging follower might send, and that do not show it to have the leader's last record.
-pub(super) async fn uncounted_fetches(s: &mut Script) -> Step {
-    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
-    s.create_in_sync(&[lagging, spare], "2").await?;
-    s.move_to(&[spare, lagging]).await?;
-    s.append(s.produce_one("a"), 1).await?;
-    let epoch = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
-    let (earlier, later) = (epoch.saturating_sub(1), epoch.saturating_add(1));
-
-    s.await_stage(Stage::Lagging).await?;
-    s.append_uncommitted("b", 2).await?;
-    // The sender and its broker epoch, the offset, and the epochs of the leader and of the last record.
-    let fetches = [
-        ("a log that diverges", (lagging, -1), 3, (epoch, earlier)),
-        ("a longer log", (lagging, -1), 4, (epoch, epoch)),
-        ("an offset out of range", (lagging, -1), 4, (epoch, -1)),
-        ("an earlier leader epoch", (lagging, -1), 3, (earlier, epoch)),
-        ("a later leader epoch", (lagging, -1), 3, (later, epoch)),
-        ("an earlier broker epoch", (lagging, 0), 3, (epoch, epoch)),
-        ("a broker without a replica", (isolated, -1), 3, (epoch, epoch)),
-        ("a log below the high watermark", (lagging, -1), 1, (epoch, earlier)),
-    ];
-    for _ in 0..2 {
-        for (step, (node, replica_epoch), offset, epochs) in fetches {
-            let replica_state = ReplicaState { replica_id: s.id_of(node), replica_epoch };
-            let mut request = FetchRequest { replica_state, ..s.fetch(offset) };
-            let it = &mut request.topics[0].partitions[0];
-            (it.current_leader_epoch, it.last_fetched_epoch) = epochs;
-            s.once(spare, request, LONG_MS).await?;
-            same(&format!("the end after a fetch with {step}"), s.offset(LATEST).await?, 2)?;
-        }
-        s.await_isr(&[spare]).await?;
-    }
-    sleep_ms(200).await;
-    let isr = s.ok("a topic", s.metadata()).await?.partitions.pop().map(|it| it.isr_nodes);
-    same("the ISR after fetches that do not count", isr, Some(vec![s.id_of(spare)]))
 }

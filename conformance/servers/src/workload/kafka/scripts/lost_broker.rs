@@ -12,7 +12,7 @@ use highwater_wire::messages::{
     ProduceRequest,
 };
 
-use super::script::Script;
+use super::script::{Script, needs};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNCLEAN, UNKNOWN_BROKER, creating};
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
@@ -127,8 +127,10 @@ pub(super) async fn offline_partitions(s: &mut Script) -> Step {
         (s.broker_ids().len() - 1, vec![(ErrorCode::LEADER_NOT_AVAILABLE, -1)])
     );
     let (mut new, mut placed) = (s.other("new"), s.other("placed"));
-    let request = creating(new.assigned_topic(vec![vec![lost]]));
+    let request = creating(new.assigned_topic(vec![vec![next], vec![lost]]));
     new.gets("only a lost broker", request, ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
+    let request = single.extend(s.broker_ids().len() as i32 + 1, Some(vec![lost]));
+    s.gets("only a lost broker", request, ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
     new.begin_topic(new.assigned_topic(vec![vec![lost, next]])).await?;
     new.await_partition("a new partition on a lost broker", (next, vec![next], vec![lost])).await?;
     new.append(new.produce_one("k"), 0).await?;
@@ -153,7 +155,7 @@ pub(super) async fn offline_partitions(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// A move to the lost broker waits for it, and outlasts the controller. Another is cancelled.
+/// A move to or from the lost broker waits for it, and outlasts the controller. Another is cancelled.
 pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
     s.create_ring(1, &[]).await?;
     let ids = s.broker_ids();
@@ -172,7 +174,8 @@ pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
     s.gets("an unknown partition", s.reassign(Some(&ids)), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
 
     let [lost, next, third] = s.await_loss().await?;
-    let [moved, kept] = [1, 2].map(|later| (s.partition.index + later) % ids.len() as i32);
+    let offline = s.partition.index;
+    let [moved, kept] = [1, 2].map(|later| (offline + later) % ids.len() as i32);
     for index in [moved, kept] {
         s.partition.index = index;
         s.ok("a lost broker", s.reassign(Some(&[lost]))).await?;
@@ -184,9 +187,17 @@ pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
     same("the moves after one was cancelled", s.reassignments().await?, vec![pending(moved, next)])?;
     s.partition.index = moved;
     s.append(s.produce_one("during"), 1).await?;
+    s.partition.index = offline;
+    s.ok("a partition without a leader", s.reassign(Some(&[next]))).await?;
+    // Otherwise the lost broker stays in the ISR.
+    if s.client.shared.support().eligible_leaders {
+        s.gets("a move without an ISR", s.reassign(None), ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
+    }
 
     s.await_stage(Stage::Restarted).await?;
     eventually!(s, "the moves after the broker has returned", s.reassignments().await?, Vec::new());
+    s.await_partition("a partition that moved while offline", (next, vec![next], vec![])).await?;
+    eventually!(s, "the records that moved from a lost broker", s.keys(false).await?, "k".to_owned());
     for (index, broker) in [(moved, lost), (kept, third)] {
         s.partition.index = index;
         s.await_partition("a partition after its move", (broker, vec![broker], vec![])).await?;
@@ -244,4 +255,32 @@ pub(super) async fn fenced_placement(s: &mut Script) -> Step {
         same("a partition's brokers", &sorted(it.replica_nodes), &ids)?;
     }
     Ok(())
+}
+
+/// A broker that has crashed may have lost records. So it is no eligible leader once it returns, and must catch up first (KIP-966).
+pub(super) async fn crashed_replica(s: &mut Script) -> Step {
+    needs(s.client.shared.support().eligible_leaders, "eligible leader replicas")?;
+    s.attempt.roles()?;
+    s.create_ring(2, &[(MIN_ISR, "2")]).await?;
+    let ([_, next, _], lost) = (s.await_loss().await?, s.attempt.lost()?);
+    let leader = s.client.node_of(next);
+    eventually!(s, "the leader and the eligible replicas", s.candidates().await?, (leader, vec![lost]));
+
+    s.await_stage(Stage::Returned).await?;
+    eventually!(
+        s,
+        "whether a broker that has returned is listed",
+        {
+            s.node = leader;
+            s.whole("the brokers", s.metadata()).await?.brokers.iter().any(|it| it.node_id == s.id_of(lost))
+        },
+        true
+    );
+    s.node = leader;
+    let (leader, eligible) = s.candidates().await?;
+    same(
+        "whether a crashed replica leads or is eligible",
+        leader == Some(lost) || eligible.contains(&lost),
+        false,
+    )
 }

@@ -23,7 +23,7 @@ use crate::workload::kafka::EXPIRY_INTERVAL;
 use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// The last version of OffsetCommit with a retention time.
-const WITH_RETENTION: i16 = 4;
+pub(super) const WITH_RETENTION: i16 = 4;
 
 impl Script {
     /// A commit from outside the group, with the leader epoch 0.
@@ -40,6 +40,17 @@ impl Script {
             partitions,
         }];
         OffsetCommitRequest { group_id: self.name.clone(), topics, ..Default::default() }
+    }
+
+    /// The same for several partitions, each with its offset and metadata.
+    pub(super) fn commit_each(&self, entries: &[(i32, i64, &str)]) -> OffsetCommitRequest {
+        let mut request = self.commit(0, "");
+        let one = |&(partition_index, offset, metadata): &(i32, i64, &str)| OffsetCommitRequestPartition {
+            partition_index,
+            ..self.commit(offset, metadata).topics[0].partitions[0].clone()
+        };
+        request.topics[0].partitions = entries.iter().map(one).collect();
+        request
     }
 
     pub(super) fn fetch_offset(&self, require_stable: bool) -> OffsetFetchRequest {
@@ -120,6 +131,11 @@ pub(super) async fn commits(s: &mut Script) -> Step {
     }
     s.gets("4,097 bytes of metadata", s.commit(1, &"m".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE)
         .await?;
+    // The limit counts characters, and applies to each partition. Of two entries the later one wins.
+    let request =
+        s.commit_each(&[(1, 4, ""), (0, 5, &"m".repeat(4097)), (1, 6, ""), (2, 7, &"é".repeat(4096))]);
+    s.ok("partitions beside one with too much metadata", request).await?;
+    same("the offsets after a partly refused commit", s.offsets().await?, vec![6, 7, 10])?;
     s.partition.index = 3;
     s.gets("an unknown partition", s.commit(1, ""), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
     s.gets("an unknown partition", s.delete_offset(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;

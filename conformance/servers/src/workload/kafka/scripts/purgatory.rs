@@ -1,13 +1,15 @@
 //! Scripts about requests that wait, most of them for several partitions.
 
 use highwater_conformance_history::kafka::LATEST;
+use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteRecordsRequest, FetchRequest, ProduceRequest};
 
-use super::records::{BY_NAME, batch_counts, batch_of};
+use super::records::{BY_NAME, batch_counts, batch_from, batch_of};
 use super::script::{LONG_MS, Script};
 use super::topics::NO_ROLL_BY_AGE;
 use super::transactions::Producer;
+use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
 
@@ -129,4 +131,29 @@ pub(super) async fn partial_timeout(s: &mut Script) -> Step {
         same("the confirmed deletions", &sorted(found), &expected)?;
     }
     Ok(())
+}
+
+/// A retry waits until its own batch is committed, and not for a later one.
+pub(super) async fn waiting_retries(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[spare, lagging], "2").await?;
+    let id = s.producer_id().await?;
+    let [first, second] = [0, 1].map(|sequence| {
+        s.produce(batch_from(BatchBuilder::default().producer(id, 0, sequence), "k", &[now()]))
+    });
+    s.append(first.clone(), 1).await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    for _ in 0..2 {
+        s.append(ProduceRequest { acks: 1, ..second.clone() }, 2).await?;
+    }
+    let (mut producer, second) = (s.fork(), ProduceRequest { timeout_ms: 600, ..second });
+    let (second, first) = tokio::try_join!(producer.once(spare, second, LONG_MS), async {
+        sleep_ms(PAUSE_MS).await;
+        s.once(spare, ProduceRequest { timeout_ms: 200, ..first }, LONG_MS).await
+    })?;
+    // Both are refused once the follower has left the ISR.
+    let [first, second] = [first, second].map(|response| response.map(|it| it.0));
+    same("whether an uncommitted retry is confirmed", second == Some(ErrorCode::NONE), false)?;
+    same("whether a committed retry times out", first == Some(ErrorCode::REQUEST_TIMED_OUT), false)
 }

@@ -28,8 +28,8 @@ use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 /// The operations of IncrementalAlterConfigs.
 pub(super) const SET: i8 = 0;
 pub(super) const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
+pub(super) const APPEND: i8 = 2;
+pub(super) const SUBTRACT: i8 = 3;
 
 /// The types of ElectLeaders.
 pub(super) const PREFERRED: i8 = 0;
@@ -158,7 +158,7 @@ impl Script {
     }
 
     /// Waits until each node gives the topic exactly these settings.
-    async fn await_settings(&mut self, expected: &str) -> Step {
+    pub(super) async fn await_settings(&mut self, expected: &str) -> Step {
         let resource = DescribeConfigsResource {
             resource_type: TOPIC,
             resource_name: self.name.clone(),
@@ -188,6 +188,15 @@ pub(super) async fn creation(s: &mut Script) -> Step {
     let invalid = [
         ("a name with a slash", named("a/b"), ErrorCode::INVALID_TOPIC_EXCEPTION),
         ("the name ..", named(".."), ErrorCode::INVALID_TOPIC_EXCEPTION),
+        ("the name .", named("."), ErrorCode::INVALID_TOPIC_EXCEPTION),
+        ("a letter outside ASCII", named("é"), ErrorCode::INVALID_TOPIC_EXCEPTION),
+        ("-2 partitions", s.topic(-2, 1, &[]), ErrorCode::INVALID_PARTITIONS),
+        ("-2 replicas", s.topic(1, -2, &[]), ErrorCode::INVALID_REPLICATION_FACTOR),
+        (
+            "both a factor and replicas",
+            CreatableTopic { replication_factor: 1, ..s.assigned_topic(vec![vec![ids[0]]]) },
+            ErrorCode::INVALID_REQUEST,
+        ),
         ("an empty name", named(""), ErrorCode::INVALID_TOPIC_EXCEPTION),
         ("a name of 250 letters", named(&"a".repeat(250)), ErrorCode::INVALID_TOPIC_EXCEPTION),
         ("no partitions", s.topic(0, 1, &[]), ErrorCode::INVALID_PARTITIONS),
@@ -227,7 +236,11 @@ pub(super) async fn creation(s: &mut Script) -> Step {
     s.create_as(topic.clone()).await?;
 
     s.gets("as many partitions", s.extend(count, None), ErrorCode::INVALID_PARTITIONS).await?;
+    s.gets("fewer partitions", s.extend(count - 1, None), ErrorCode::INVALID_PARTITIONS).await?;
     let last: Vec<i32> = ids.iter().rev().take(factor).copied().collect();
+    let mut request = s.extend(count + 1, Some(last.clone()));
+    request.topics[0].assignments.iter_mut().for_each(|all| all.extend_from_within(..));
+    s.gets("too many assignments", request, ErrorCode::INVALID_REPLICA_ASSIGNMENT).await?;
     s.gets(
         "too few assignments",
         s.extend(count + 2, Some(last.clone())),
@@ -254,6 +267,8 @@ pub(super) async fn creation(s: &mut Script) -> Step {
         ids.len() + 2
     );
     same("the assigned replicas", replicas.last(), Some(&last))?;
+    let is_spread = replicas[..ids.len()].iter().any(|one| one.first() != replicas[0].first());
+    same("whether several brokers are preferred leaders", is_spread, ids.len() > 1)?;
     for one in &replicas {
         same("a partition's brokers", ids.iter().filter(|id| one.contains(id)).count(), factor)?;
     }
@@ -377,7 +392,7 @@ pub(super) async fn automatic_creation(s: &mut Script) -> Step {
 
 /// Names that collide or are as long as they may be, and requests that name a topic in the wrong way.
 pub(super) async fn topic_names(s: &mut Script) -> Step {
-    let (ids, mut dotted) = (s.broker_ids(), s.other("a.b"));
+    let (ids, mut dotted) = (s.broker_ids(), s.other("a.b_c"));
     let mut gap = s.assigned_topic(vec![vec![ids[0]]; 2]);
     gap.assignments[1].partition_index = 2;
     let mut unset = s.topic(1, 1, &[("retention.ms", "1")]);
@@ -390,10 +405,12 @@ pub(super) async fn topic_names(s: &mut Script) -> Step {
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         ),
         ("a null setting", unset, ErrorCode::INVALID_CONFIG),
-        ("a colliding name", s.other("a_b").topic(1, 1, &[]), ErrorCode::INVALID_TOPIC_EXCEPTION),
+        ("a colliding name", s.other("a_b.c").topic(1, 1, &[]), ErrorCode::INVALID_TOPIC_EXCEPTION),
     ];
     if ids.len() > 1 {
         let unequal = s.assigned_topic(vec![ids[..1].to_vec(), ids[..2].to_vec()]);
+        let apart = s.assigned_topic(vec![vec![ids[0], ids[1], ids[0]]]);
+        invalid.push(("one broker first and last", apart, ErrorCode::INVALID_REPLICA_ASSIGNMENT));
         invalid.push(("unequal replication factors", unequal, ErrorCode::INVALID_REPLICA_ASSIGNMENT));
     }
     dotted.create_partitions(1).await?;
@@ -407,7 +424,7 @@ pub(super) async fn topic_names(s: &mut Script) -> Step {
     dotted.ok("a topic", dotted.delete_topic()).await?;
     let topics = Some(vec![MetadataRequestTopic { name: None, topic_id: dotted.partition.id }]);
     s.until("a deleted id", MetadataRequest { topics, ..s.metadata() }, ErrorCode::UNKNOWN_TOPIC_ID).await?;
-    s.other("a_b").create_partitions(1).await?;
+    s.other("a_b.c").create_partitions(1).await?;
 
     let mut long = s.other(&"n".repeat(248_usize.saturating_sub(s.name.len())));
     for stage in [Stage::Healthy, Stage::Restarted] {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::{InitProducerIdRequest, WriteTxnMarkersRequest};
+use highwater_wire::messages::{DescribeTransactionsRequest, InitProducerIdRequest, WriteTxnMarkersRequest};
 
 use super::requests::Request;
 use super::script::{LONG_MS, Script, needs};
@@ -102,6 +102,15 @@ pub(super) async fn prepared_transaction(s: &mut Script) -> Step {
             let opposite = Producer { is_version_2, ..producer.clone() }.decision(s, !is_commit);
             s.is_denied(step, coordinator, opposite, wait_ms).await?;
         }
+        let retry = producer.decision(s, is_commit);
+        s.gets(step, retry, ErrorCode::CONCURRENT_TRANSACTIONS).await?;
+        let it = s.ok(step, DescribeTransactionsRequest { transactional_ids: vec![s.name.clone()] }).await?;
+        let prepared = if is_commit { "PrepareCommit" } else { "PrepareAbort" };
+        same(
+            "the state and topics before the last marker",
+            (&*it.transaction_state, it.topics.len()),
+            (prepared, 1),
+        )?;
         s.attempt.end_deadline();
         drop(rule);
         s.await_state(state).await?;

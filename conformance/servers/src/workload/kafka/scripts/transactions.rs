@@ -12,13 +12,13 @@ use highwater_wire::messages::txn_offset_commit::request::{
 };
 use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
-    FindCoordinatorRequest, InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest,
-    ProduceRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+    AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest, ProduceRequest,
+    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::groups::{Member, SHORT_MS};
+use super::groups::SHORT_MS;
 use super::records::batch_from;
 use super::script::{HOUR_MS, LONG_MS, Script, needs, same_code};
 use crate::client::now;
@@ -132,7 +132,7 @@ impl Producer {
         same("the epoch after EndTxn", epoch, self.epoch)
     }
 
-    fn commit(&self, s: &Script, committed_offset: i64) -> TxnOffsetCommitRequest {
+    pub(super) fn commit(&self, s: &Script, committed_offset: i64) -> TxnOffsetCommitRequest {
         let partitions = vec![TxnOffsetCommitRequestPartition {
             partition_index: s.partition.index,
             committed_offset,
@@ -390,73 +390,6 @@ pub(super) async fn producer_epochs(s: &mut Script) -> Step {
     same("the committed keys", s.keys(true).await?.as_str(), "a")
 }
 
-/// Two producers have offsets pending in one group during the restart (KIP-447).
-pub(super) async fn pending_offsets(s: &mut Script) -> Step {
-    let mut first = Producer::newest(s).await?;
-    s.create_group(3).await?;
-    let mut other = s.other("second");
-    let mut second = Producer::new(&mut other, false, LONG_MS).await?;
-    s.ok("an offset", first.commit(s, 2)).await?;
-    first.end(s, false).await?;
-    same("the offsets after an abort", s.offsets().await?, vec![1])?;
-    let mut member = Member::new(s, None);
-    member.join_alone(s).await?;
-    let own = member.heartbeat();
-    let members = [
-        (Str::from_static("stranger"), own.generation_id, ErrorCode::UNKNOWN_MEMBER_ID),
-        (own.member_id.clone(), i32::MAX, ErrorCode::ILLEGAL_GENERATION),
-        (own.member_id, own.generation_id, ErrorCode::NONE),
-    ];
-    for (member_id, generation_id, code) in members {
-        s.gets(
-            "a member and its generation",
-            TxnOffsetCommitRequest { member_id, generation_id, ..first.commit(s, 3) },
-            code,
-        )
-        .await?;
-    }
-    s.ok("no member", first.commit(s, 4)).await?;
-    s.version = Some(OLD_END);
-    s.gets("a group that was not added", second.commit(&other, 5), ErrorCode::TRANSACTION_ABORTABLE).await?;
-    let add = AddOffsetsToTxnRequest {
-        transactional_id: other.name.clone(),
-        producer_id: second.id,
-        producer_epoch: second.epoch,
-        group_id: s.name.clone(),
-    };
-    other.ok("a group", add).await?;
-    for index in [0, 1] {
-        (other.partition.index, s.version) = (index, Some(OLD_END));
-        s.ok("an offset", second.commit(&other, 5)).await?;
-    }
-    for stage in [Stage::Healthy, Stage::Restarted] {
-        s.await_stage(stage).await?;
-        for (index, code) in [
-            (2, ErrorCode::NONE),
-            (1, ErrorCode::UNSTABLE_OFFSET_COMMIT),
-            (0, ErrorCode::UNSTABLE_OFFSET_COMMIT),
-        ] {
-            s.partition.index = index;
-            s.gets("a stable offset", s.fetch_offset(true), code).await?;
-        }
-        s.gets("all stable offsets", s.fetch_all_offsets(), ErrorCode::UNSTABLE_OFFSET_COMMIT).await?;
-        same(
-            "the offset before the pending ones",
-            s.ok("any offset", s.fetch_offset(false)).await?,
-            vec![(0, 1, 0, String::new())],
-        )?;
-    }
-    second.end(&mut other, false).await?;
-    other.await_state("CompleteAbort").await?;
-    s.gets("the other producer's offset", s.fetch_offset(true), ErrorCode::UNSTABLE_OFFSET_COMMIT).await?;
-    first.end(s, true).await?;
-    same(
-        "the offsets after the commit",
-        s.ok("all offsets", s.fetch_all_offsets()).await?,
-        vec![(0, 4, 7, "t".to_owned())],
-    )
-}
-
 /// Transactions overlap, and span segments. A consumer may start anywhere, and DeleteRecords may pass an open one's start.
 pub(super) async fn interleaving(s: &mut Script) -> Step {
     let mut long = Producer::newest(s).await?;
@@ -488,6 +421,7 @@ pub(super) async fn interleaving(s: &mut Script) -> Step {
     let start = open.saturating_add(1);
     s.ok("an open transaction's first record", s.delete_records(start)).await?;
     same("the last stable offset at the log start", s.committed_offset(LATEST).await?, start)?;
+    same("the same in a fetch", s.read("the log start", s.fetch(start)).await?.last_stable_offset, start)?;
     short.end(&mut other, false).await?;
     s.await_stable().await?;
     same("the committed keys that are left", s.keys_from(start, 1, true).await?.as_str(), "c")

@@ -38,6 +38,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
+        SESSIONS => pipelines::{busy_follower};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions};
     };

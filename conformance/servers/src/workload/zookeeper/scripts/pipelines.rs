@@ -1,8 +1,11 @@
 //! Scripts about requests that arrive before earlier ones have committed.
 
+use std::time::Duration;
+
 use highwater_jute::CreateMode::{Container, Ephemeral, EphemeralSequential};
 use highwater_jute::response::{OpResult, PathResponse};
 use highwater_jute::{OpCode, Request, Response};
+use tokio::time::Instant;
 
 use super::client::{OK, Script, auth, check, create, create_as, delete, exists, multi, on, reading, set};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
@@ -140,6 +143,32 @@ pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
     reader.post(vec![Request::Sync(on("/")), exists(&s.path("a"))]).await?;
     for step in ["the first sync", "the second sync", "a read behind them"] {
         same(&format!("the error of {step}"), reader.next_response().await?.err(), None)?;
+    }
+    Ok(())
+}
+
+/// A follower always has a proposal to acknowledge, for longer than a short `syncLimit`. Its leader must keep it.
+pub(super) async fn busy_follower(s: &mut Script) -> Step {
+    const WRITES: usize = 110;
+    const PROMPT: Duration = Duration::from_millis(400);
+    s.attempt.roles()?;
+    s.begin().await?;
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let leader = s.server(true).await;
+    let follower = s.context.nodes().into_iter().find(|node| Some(*node) != leader);
+    let (mut writer, mut reader) = (s.open(leader).await?, s.open(follower).await?);
+    let _rule = s.attempt.add_rule(&format!("delay 150ms all ACK from n{}", reader.node()))?;
+    let mut longest = Duration::ZERO;
+    for _ in 0..WRITES {
+        let began = Instant::now();
+        writer.ok("a znode", set(&s.root)).await?;
+        sleep_ms(30).await;
+        let is_closed = reader.is_closed().await?;
+        longest = longest.max(began.elapsed());
+        if is_closed && longest > PROMPT {
+            return Err(End::NotDrawn("prompt responses"));
+        }
+        same("whether a follower that keeps up has lost its leader", is_closed, false)?;
     }
     Ok(())
 }

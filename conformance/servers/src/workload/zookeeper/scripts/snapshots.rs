@@ -60,9 +60,9 @@ pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
     s.attempt.await_stage(Stage::Restarted).await?;
     for node in s.context.nodes() {
         let after = acls_and_stats(&mut s.open(Some(node)).await?, &paths).await?;
-        for (found, expected) in after.iter().zip(&before) {
+        for (path, (found, expected)) in paths.iter().zip(after.iter().zip(&before)) {
             s.attempt.same_data(
-                "the ACL and stat of a znode that changed during a snapshot",
+                &format!("at n{node}, the ACL and stat of {path}, which changed during a snapshot"),
                 found,
                 expected,
             )?;

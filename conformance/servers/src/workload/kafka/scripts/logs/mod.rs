@@ -102,6 +102,41 @@ async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize, value_bytes:
     rejoin(log, s, &[isolated, spare]).await
 }
 
+/// The log starts within its only segment. It has no snapshot, so a truncation replays it from there.
+pub(super) async fn trimmed_tail(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    let (replicas, config) = ([isolated, spare], [ONE_REPLICA, ("internal.segment.bytes", "1048576")]);
+    let mut log = Log::create(s, &replicas, &config, SMALL).await?;
+    log.write(s, 2).await?;
+    log.delete_all_but(s, 1).await?;
+    log.add_transactions(s).await?;
+    log.write(s, BATCHES).await?;
+    log.open_transaction(s).await?;
+    s.await_isr(&replicas).await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    log.write_tail(s, isolated, 2).await?;
+    log.model.truncate(log.model.high_watermark);
+    s.await_takeover().await?;
+    log.write(s, 1).await?;
+    log.has_exact_times = !s.client.shared.context.has_crashes;
+    resume(&mut log, s, Stage::Rejoined, &replicas).await
+}
+
+/// The former leader truncates all that it has.
+pub(super) async fn whole_tail(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    let mut log = Log::create(s, &[isolated, spare], &[ONE_REPLICA], SMALL).await?;
+    s.await_isr(&[isolated, spare]).await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    log.write_tail(s, isolated, BATCHES / 2).await?;
+    log.model.truncate(0);
+    s.await_takeover().await?;
+    log.write(s, 2).await?;
+    rejoin(log, s, &[isolated, spare]).await
+}
+
 /// After an unclean election, the former leader truncates below its high watermark.
 pub(super) async fn committed_tail(s: &mut Script) -> Step {
     let Roles { isolated, lagging, .. } = s.attempt.roles()?;

@@ -46,6 +46,7 @@ impl Log {
             ("internal.segment.bytes", segment_bytes.as_str()),
             ("index.interval.bytes", ["1", "300"][rng.usize(..2)]),
         ];
+        let drawn = Vec::from_iter(drawn.into_iter().filter(|it| config.iter().all(|own| own.0 != it.0)));
         match s.create_replicas(nodes, &[config, &drawn].concat()).await {
             Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG") => {
                 needs(false, "small segments")?

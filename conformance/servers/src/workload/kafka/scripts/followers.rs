@@ -1,0 +1,113 @@
+//! Scripts that send the fetches of a follower whose own are held.
+
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::FetchRequest;
+use highwater_wire::messages::fetch::request::ReplicaState;
+use tokio::time::Instant;
+
+use super::script::{LONG_MS, Script};
+use crate::workload::scripts::{End, Roles, Stage, Step, same, sleep_ms, sorted};
+
+/// Two such times between fetches are less than any useful `replica.lag.time.max.ms`.
+const INTERVAL_MAX: Duration = Duration::from_millis(600);
+
+impl Script {
+    /// `sender` is a node with its broker epoch. The other epochs are those of the leader and of the sender's last record.
+    pub(super) fn follower_fetch(
+        &self,
+        sender: (Node, i64),
+        offset: i64,
+        epochs: (i32, i32),
+    ) -> FetchRequest {
+        let replica_state = ReplicaState { replica_id: self.id_of(sender.0), replica_epoch: sender.1 };
+        let mut request = FetchRequest { replica_state, max_bytes: 1, ..self.fetch(offset) };
+        let it = &mut request.topics[0].partitions[0];
+        (it.current_leader_epoch, it.last_fetched_epoch) = epochs;
+        request
+    }
+
+    /// As this node knows it.
+    async fn isr_at(&mut self, node: Node) -> Step<Vec<Node>> {
+        self.node = Some(node);
+        let all = self.ok("a topic", self.metadata()).await?.partitions;
+        Ok(sorted(all.iter().flat_map(|it| &it.isr_nodes).filter_map(|id| self.client.node_of(*id))))
+    }
+}
+
+/// Neither follower ever fetches from the log's end. One keeps up and stays in the ISR. The other falls behind and leaves it.
+pub(super) async fn follower_pace(s: &mut Script) -> Step {
+    let (Roles { lagging, spare, .. }, mut slow) = (s.attempt.roles()?, s.other("slow"));
+    let nodes = [spare, lagging];
+    tokio::try_join!(s.create_in_sync(&nodes, "1"), slow.create_in_sync(&nodes, "1"))?;
+    s.await_stage(Stage::Lagging).await?;
+    let result = fetch_at_two_paces(s, &mut slow, nodes).await;
+    // The real follower lacks what was committed in its name.
+    for s in [s, &mut slow] {
+        s.ok("a topic", s.delete_topic()).await?;
+    }
+    result
+}
+
+async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower]: [Node; 2]) -> Step {
+    let (mut end, mut rounds_left, mut longest) = (1, 3, Duration::ZERO);
+    let fetch = |s: &Script, offset| s.follower_fetch((follower, -1), offset, (0, 0));
+    let mut began = Instant::now();
+    s.ok("a follower at the end", fetch(s, end)).await?;
+    while rounds_left > 0 {
+        tokio::try_join!(s.append_uncommitted("a", end), slow.append_uncommitted("a", end))?;
+        s.ok("a follower that keeps up", fetch(s, end)).await?;
+        slow.ok("a follower that falls behind", fetch(slow, 1 + end / 3)).await?;
+        end += 1;
+        rounds_left -= i32::from(slow.isr_at(leader).await? == [leader]);
+        s.attempt.note_wait("a follower that falls behind to leave the ISR".to_owned())?;
+        sleep_ms(100).await;
+        longest = longest.max(std::mem::replace(&mut began, Instant::now()).elapsed());
+    }
+    match same("the ISR with a follower that keeps up", s.isr_at(leader).await?, sorted([leader, follower])) {
+        Err(_) if longest.max(began.elapsed()) > INTERVAL_MAX => Err(End::NotDrawn("prompt responses")),
+        result => result,
+    }
+}
+
+/// These fetches do not show their sender to have the leader's last record.
+pub(super) async fn uncounted_fetches(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let mut idle = s.other("idle");
+    idle.create_in_sync(&[spare, lagging], "2").await?;
+    s.create_in_sync(&[lagging, spare], "2").await?;
+    s.move_to(&[spare, lagging]).await?;
+    s.append(s.produce_one("a"), 1).await?;
+    let epoch = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    let (earlier, later) = (epoch.saturating_sub(1), epoch.saturating_add(1));
+
+    s.await_stage(Stage::Lagging).await?;
+    s.append_uncommitted("b", 2).await?;
+    // The sender and its broker epoch, the offset, and the epochs of the leader and of the last record.
+    let fetches = [
+        ("a log that diverges", (lagging, -1), 3, (epoch, earlier)),
+        ("a longer log", (lagging, -1), 4, (epoch, epoch)),
+        ("an offset out of range", (lagging, -1), 4, (epoch, -1)),
+        ("an earlier leader epoch", (lagging, -1), 3, (earlier, epoch)),
+        ("a later leader epoch", (lagging, -1), 3, (later, epoch)),
+        ("an earlier broker epoch", (lagging, 0), 3, (epoch, epoch)),
+        ("a broker without a replica", (isolated, -1), 3, (epoch, epoch)),
+        ("a log below the high watermark", (lagging, -1), 1, (epoch, earlier)),
+    ];
+    for _ in 0..2 {
+        for (step, sender, offset, epochs) in fetches {
+            s.once(spare, s.follower_fetch(sender, offset, epochs), LONG_MS).await?;
+            same(&format!("the end after a fetch with {step}"), s.offset(LATEST).await?, 2)?;
+        }
+        s.await_isr(&[spare]).await?;
+    }
+    sleep_ms(200).await;
+    same(
+        "the ISR with a silent follower that lacks nothing",
+        idle.isr_at(spare).await?,
+        sorted([spare, lagging]),
+    )?;
+    same("the ISR after fetches that do not count", s.isr_at(spare).await?, vec![spare])
+}

@@ -1,0 +1,80 @@
+//! Scripts in which the log start moves into a batch, into transactions, and to the log's end.
+
+use highwater_conformance_history::kafka::{EARLIEST, LATEST};
+use highwater_core::batch::Codec;
+use highwater_wire::ErrorCode;
+
+use super::cleanup::SEGMENTS;
+use super::records::{batch_of, compressed};
+use super::script::Script;
+use super::topics::SET;
+use super::transactions::Producer;
+use crate::client::now;
+use crate::workload::scripts::{Stage, Step, eventually, same};
+
+/// The start moves record by record. There is one replica, since a follower of Kafka 4.3.1 may stop within a batch.
+pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
+    s.create_partitions(1).await?;
+    let first = now();
+    for (offset, codec) in [(0, Codec::None), (3, Codec::Lz4)] {
+        let times = [0, 1, 2].map(|more| first + offset + more);
+        s.append(s.produce(compressed(batch_of("k", &times), codec)), offset).await?;
+    }
+    for start in 1..6 {
+        same("the low watermark", s.ok("a record", s.delete_records(start)).await?.low_watermark, start)?;
+        let it = s.ok("a deleted record's time", s.look_up(first, -1)).await?;
+        same("the first record that is left", (it.offset, it.timestamp), (start, first + start))?;
+        same(
+            "the records that are left",
+            s.keys_from(start, 1, false).await?.matches('k').count() as i64,
+            6 - start,
+        )?;
+        s.gets("a deleted offset", s.fetch(start - 1), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
+    }
+    same("the log start after a write", s.ok("a record", s.produce_one("k")).await?.log_start_offset, 5)
+}
+
+/// An aborted transaction and an open one lose their first segment. The rest of each stays hidden.
+pub(super) async fn trimmed_transactions(s: &mut Script) -> Step {
+    let (mut open, nodes) = (Producer::newest(s).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &[]).await?;
+    let (mut other, mut start) = (s.other("aborted"), 0);
+    let mut aborted = Producer::newest(&mut other).await?;
+    for _ in 0..2 {
+        open.write(s, "open").await?;
+        start = aborted.write(&mut other, "aborted").await?;
+    }
+    aborted.end(&mut other, false).await?;
+    other.await_state("CompleteAbort").await?;
+    open.write(s, "open").await?;
+    s.ok("a record", s.produce_one("a")).await?;
+    s.roll().await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.ok("the first records of transactions", s.delete_records(start)).await?;
+        same("the stable keys", s.keys_from(start, 1, true).await?.as_str(), "")?;
+    }
+    open.end(s, true).await?;
+    s.await_stable().await?;
+    same("the committed keys", s.keys_from(start, 1, true).await?.as_str(), "open a")
+}
+
+/// A segment fills to its last byte. `retention.bytes=0` deletes the active one too, and the empty log keeps its offsets.
+pub(super) async fn emptied_log(s: &mut Script) -> Step {
+    let (size, nodes) = (batch_of("k", &[0]).len(), s.client.shared.context.nodes());
+    let (segment, retained) = ((3 * size).to_string(), (size + 1).to_string());
+    let config = [(SEGMENTS.0, segment.as_str()), ("retention.bytes", &retained), ("retention.ms", "-1")];
+    s.create_segmented_on(Some(&nodes[..1]), &config).await?;
+    for offset in 0..7 {
+        s.append(s.produce_one("k"), offset).await?;
+    }
+    s.await_start("the log start at a segment that retention.bytes needs one byte of", 3).await?;
+    s.ok("retention.bytes", s.alter(SET, "retention.bytes", "0")).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(s, "the start of an emptied log", s.offset(EARLIEST).await?, 7);
+        same("the end of an emptied log", s.offset(LATEST).await?, 7)?;
+        same("a time in an emptied log", s.offset(0).await?, -1)?;
+    }
+    s.append(s.produce_one("k"), 7).await
+}
