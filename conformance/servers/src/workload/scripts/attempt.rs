@@ -14,6 +14,9 @@ use crate::workload::schedule::MATCH;
 
 const RETRY: Duration = Duration::from_millis(100);
 
+/// How many characters of a response a report shows.
+const SHOWN_MAX: usize = 300;
+
 /// The faults so far, if the cluster allows them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::workload) enum Stage {
@@ -216,8 +219,20 @@ pub(in crate::workload) fn same<T: PartialEq + Debug>(step: &str, found: T, expe
 }
 
 pub(in crate::workload) fn wrong(step: &str, found: &dyn Debug, expected: &dyn Debug) -> End {
-    let found = format!("{:.600} instead of {expected:?}", format!("{found:?}"));
-    End::Wrong { step: step.to_owned(), found }
+    let [found, expected] = around_difference([found, expected].map(|it| format!("{it:?}")));
+    End::Wrong { step: step.to_owned(), found: format!("{found} instead of {expected}") }
+}
+
+/// Cuts long texts to the part where they begin to differ.
+fn around_difference(texts: [String; 2]) -> [String; 2] {
+    let [one, other] = texts.map(|text| text.chars().collect::<Vec<_>>());
+    let common = one.iter().zip(&other).take_while(|(one, other)| one == other).count();
+    let start = if one.len().max(other.len()) > SHOWN_MAX { common.saturating_sub(SHOWN_MAX / 3) } else { 0 };
+    [one, other].map(|text| {
+        let end = text.len().min(start + SHOWN_MAX);
+        let [before, after] = [start > 0, end < text.len()].map(|is_cut| if is_cut { "…" } else { "" });
+        format!("{before}{}{after}", String::from_iter(&text[start..end]))
+    })
 }
 
 /// Evaluates an expression until it has the expected value.
@@ -242,4 +257,32 @@ pub(in crate::workload) fn sorted<T: Ord>(all: impl IntoIterator<Item = T>) -> V
 
 pub(in crate::workload) async fn sleep_ms(time: u64) {
     sleep(Duration::from_millis(time)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(found: &str, expected: &str) -> String {
+        let End::Wrong { found, .. } = wrong("", &format_args!("{found}"), &format_args!("{expected}"))
+        else {
+            unreachable!()
+        };
+        found
+    }
+
+    #[test]
+    fn short_responses_are_shown_whole() {
+        let same = "a".repeat(200);
+        assert_eq!(found(&format!("{same}1"), &same), format!("{same}1 instead of {same}"));
+    }
+
+    #[test]
+    fn long_responses_are_shown_where_they_differ() {
+        let (head, tail) = (|count| "ä".repeat(count), |count| "z".repeat(count));
+        assert_eq!(
+            found(&format!("{}1{}", head(5000), tail(5000)), &format!("{}2", head(5000))),
+            format!("…{}1{}… instead of …{}2", head(100), tail(199), head(100))
+        );
+    }
 }
