@@ -4,9 +4,11 @@ mod acls;
 mod client;
 mod connections;
 mod expiry;
+mod model;
 mod pipelines;
 mod sessions;
 mod snapshots;
+mod watch_tables;
 mod watches;
 mod znodes;
 
@@ -34,9 +36,11 @@ impl Scripted for ZooKeeper {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
         ZNODES => pipelines::{refilled_container};
         ZNODES => snapshots::{fuzzy_snapshot};
+        ZNODES => model::{random_pipelines};
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
+        SESSIONS => watch_tables::{watch_combinations, missed_changes, root_watches};
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
         SESSIONS => pipelines::{busy_follower};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};

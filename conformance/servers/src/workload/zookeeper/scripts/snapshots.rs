@@ -1,6 +1,6 @@
 //! A script whose writes fall into the middle of a fuzzy snapshot.
 
-use highwater_jute::request::CreateRequest;
+use highwater_jute::request::{CreateRequest, MultiRequest};
 use highwater_jute::{CreateMode, Request, Response};
 
 use super::client::{Client, Script, create, create_guarded, creation, delete, multi, on, set};
@@ -18,7 +18,7 @@ const BALLAST_BYTES: usize = 270_000;
 const SIDES: [&str; 2] = ["a", "z"];
 
 /// While a snapshot is at the bottom of a chain of znodes, it has each level and lacks some of that level's children.
-/// Each znode changes only once, so no later write hides a wrong replay.
+/// Each znode that is compared changes at most once, so no later write hides a wrong replay.
 pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
     let mut client = s.begin().await?;
     let levels: Vec<String> = (1..=LEVELS).map(|depth| s.root.clone() + &"/m".repeat(depth)).collect();
@@ -28,14 +28,17 @@ pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
         let [first, last] = children(level);
         client.ok("a level", multi([create(level), create(&first), create(&last)])).await?;
     }
-    for number in 0..BALLAST {
-        let request = creation(&format!("{}/{number}", levels[LEVELS - 1]), CreateMode::Persistent);
+    let ballast: Vec<_> = (0..BALLAST).map(|number| format!("{}/{number}", levels[LEVELS - 1])).collect();
+    for path in &ballast {
+        let request = creation(path, CreateMode::Persistent);
         client
             .ok(
                 "a large znode",
                 Request::Create(CreateRequest { data: Some(vec![1; BALLAST_BYTES]), ..request }),
             )
             .await?;
+        let ops = (0..=LEVELS).map(|number| create(&format!("{path}/{number}"))).collect();
+        client.ok("a large znode's children", Request::Multi(MultiRequest { ops })).await?;
     }
 
     // Few writes follow this stage, so the servers restart from a snapshot that began in it.
@@ -44,17 +47,20 @@ pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
     for (number, level) in levels.iter().enumerate() {
         let [first, last] = children(level);
         let added = format!("{level}/y");
-        let change = match number % 3 {
-            0 => multi([delete(&last)]),
-            1 => multi([delete(&first), delete(&last)]),
-            _ => multi([create(&added), set(&added), set(level), delete(&last), create(&last)]),
+        let mut ops = match number % 3 {
+            0 => vec![delete(&last)],
+            1 => vec![delete(&first), delete(&last)],
+            _ => vec![create(&added), set(&added), set(level), delete(&last), create(&last)],
         };
-        client.ok("a change of a level", change).await?;
+        // A snapshot that pauses behind a large znode may lose the child that is next. The oldest child stays.
+        ops.extend(ballast.iter().map(|path| delete(&format!("{path}/{}", LEVELS - number))));
+        client.ok("a change of a level", Request::Multi(MultiRequest { ops })).await?;
         let guarded = s.path(&format!("{}/{number}", SIDES[number % 2]));
         client.ok("a new ACL", create_guarded(&guarded, &format!("{OPEN},ip:10.0.0.{number}:r"))).await?;
         paths.extend([first, last, added, guarded]);
     }
     paths.extend(children(&s.root));
+    paths.extend(ballast.iter().map(|path| format!("{path}/0")));
     let before = acls_and_stats(&mut client, &paths).await?;
 
     s.attempt.await_stage(Stage::Restarted).await?;

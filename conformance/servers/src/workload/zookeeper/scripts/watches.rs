@@ -7,7 +7,7 @@ use super::client::{OK, Script, create, create_as, create_guarded, delete, multi
 use crate::workload::scripts::Step;
 use crate::workload::zookeeper::requests::OPEN;
 
-const NONE: &str = "NoWatcher";
+pub(super) const NONE: &str = "NoWatcher";
 
 /// The modes of addWatch.
 pub(super) const PERSISTENT: i32 = 0;
@@ -17,7 +17,7 @@ pub(super) fn add(path: &str, mode: i32) -> Request {
     Request::AddWatch(AddWatchRequest { path: path.to_owned(), mode })
 }
 
-fn of_kind(path: &str, kind: i32) -> WatchesRequest {
+pub(super) fn of_kind(path: &str, kind: i32) -> WatchesRequest {
     WatchesRequest { path: path.to_owned(), kind }
 }
 
@@ -123,6 +123,10 @@ pub(super) async fn guarded_watches(s: &mut Script) -> Step {
     client
         .fires("a hidden deletion", multi([delete(&below), delete(&hidden)]), &["deleted ./hidden/x"])
         .await?;
+    for request in [create_guarded(&hidden, acl), delete(&hidden)] {
+        client.ok("a watch", Request::GetChildren(watching(&s.root))).await?;
+        client.fires("a hidden child of an open znode", request, &["children ."]).await?;
+    }
     client.log_in("alice").await?;
     client.fires("a znode that a user may read", create_guarded(&hidden, acl), &["created ./hidden"]).await
 }
