@@ -268,6 +268,10 @@ impl Workload for Kafka {
         ),
         ("drop next 3 Fetch response to nodes records=yes", Cause::Always),
         ("copy Fetch request from FOLLOWER_NODE topic!=__cluster_metadata", Cause::Always),
+        (
+            "error FETCH_SESSION_ID_NOT_FOUND next 2 Fetch request from FOLLOWER_NODE topic!=__cluster_metadata",
+            Cause::Always,
+        ),
         // A broker acts on old metadata, or is fenced while it works.
         ("hold all Fetch response to LEADER_NODE topic=__cluster_metadata", Cause::Always),
         ("hold all BrokerHeartbeat request from LEADER_NODE", Cause::Always),

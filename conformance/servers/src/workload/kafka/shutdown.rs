@@ -69,7 +69,7 @@ async fn hand_over(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), S
             view.partition_led_by(late, stopping).filter(|_| is_undisturbed)
         };
         nemesis.release();
-        nemesis.repair()?;
+        restart(kafka, nemesis, stopping).await?;
         let Some(partition) = stale else { return Ok(()) };
         found = format!(
             "n{stopping} has shut down, and n{late}, whose metadata is delayed, still names it as the leader of {partition}"
@@ -93,5 +93,17 @@ async fn interrupt(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), S
         view.problem_without(&[stopping])?;
         if view.lists(late, stopping) { Err(format!("n{late} still lists it")) } else { Ok(()) }
     };
-    nemesis.require(HANDS_OVER, &format!("n{stopping} to be fenced"), is_fenced).await
+    nemesis.require(HANDS_OVER, &format!("n{stopping} to be fenced"), is_fenced).await?;
+    restart(kafka, nemesis, stopping).await
+}
+
+/// A starting broker must repeat its registration, finds it in the metadata before the response, and has a heartbeat refused.
+async fn restart(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
+    nemesis.add_rule(&format!("drop BrokerRegistration response to n{node}"))?;
+    nemesis.add_rule(&format!("delay 300ms BrokerRegistration response to n{node}"))?;
+    nemesis.add_rule(&format!("error REQUEST_TIMED_OUT BrokerHeartbeat request from n{node}"))?;
+    nemesis.repair()?;
+    kafka.await_health(nemesis).await?;
+    nemesis.release();
+    Ok(())
 }

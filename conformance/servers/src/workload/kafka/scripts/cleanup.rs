@@ -50,6 +50,12 @@ impl Script {
         }
     }
 
+    /// Whether this node has had the time to write its checkpoints at each stop up to [`Stage::Restarted`].
+    pub(super) fn stops_cleanly(&self, node: Node) -> bool {
+        let context = &self.client.shared.context;
+        !context.has_crashes && context.nodes().len() <= 3 && self.attempt.lost().ok() != Some(node)
+    }
+
     /// Closes the active segment.
     pub(super) async fn roll(&mut self) -> Step {
         for _ in 0..2 {
@@ -66,7 +72,7 @@ impl Script {
     }
 
     /// Keeps the cleaner busy until only these keys are left. `read_committed` consumers must get `committed` then.
-    async fn await_compaction(&mut self, left: &str, committed: &str) -> Step {
+    pub(super) async fn await_compaction(&mut self, left: &str, committed: &str) -> Step {
         eventually!(
             self,
             "the keys after compaction",
@@ -302,7 +308,8 @@ pub(super) async fn former_compaction(s: &mut Script) -> Step {
 /// A topic becomes compacted. The next pass is due once the dirty bytes outweigh the clean ones.
 pub(super) async fn dirty_ratio(s: &mut Script) -> Step {
     let nodes = s.client.shared.context.nodes();
-    s.create_segmented_on(Some(&nodes[..1]), &[("min.cleanable.dirty.ratio", "0.5")]).await?;
+    let node = nodes[nodes.len() - 1];
+    s.create_segmented_on(Some(&[node]), &[("min.cleanable.dirty.ratio", "0.5")]).await?;
     for key in "a a b c d e f g h".split(' ') {
         s.ok("a record", s.produce_one(key)).await?;
     }
@@ -316,6 +323,10 @@ pub(super) async fn dirty_ratio(s: &mut Script) -> Step {
     same("the keys below the dirty ratio", s.keys(false).await?.as_str(), "a b c d e f g h a i j k")?;
 
     s.await_stage(Stage::Restarted).await?;
+    if s.stops_cleanly(node) {
+        sleep_ms(INTERVAL_MS).await;
+        same("the keys that are still below it", s.keys(false).await?.as_str(), "a b c d e f g h a i j k")?;
+    }
     s.roll().await?;
     s.roll().await?;
     eventually!(

@@ -13,7 +13,7 @@ use crate::workload::kafka::client::Failure;
 use crate::workload::scripts::{End, Step, eventually, same};
 
 /// The end after a request that cannot be retried. It does not count as a violation.
-fn interrupted(s: &Script, failure: impl Into<Failure>) -> End {
+pub(super) fn interrupted(s: &Script, failure: impl Into<Failure>) -> End {
     s.attempt.disturb();
     End::Wrong { step: "requests on one connection".to_owned(), found: failure.into().to_string() }
 }

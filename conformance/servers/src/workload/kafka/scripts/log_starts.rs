@@ -10,7 +10,7 @@ use super::script::Script;
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, eventually, same};
+use crate::workload::scripts::{End, Stage, Step, eventually, same};
 
 /// The start moves record by record. There is one replica, since a follower of Kafka 4.3.1 may stop within a batch.
 pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
@@ -77,4 +77,29 @@ pub(super) async fn emptied_log(s: &mut Script) -> Step {
         same("a time in an emptied log", s.offset(0).await?, -1)?;
     }
     s.append(s.produce_one("k"), 7).await
+}
+
+/// A clean stop keeps a log start within a segment, also one that has just moved, and the leader epoch there.
+pub(super) async fn checkpointed_start(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let node = nodes[nodes.len() - 1];
+    s.create_segmented_on(Some(&[node]), &[]).await?;
+    for offset in 0..5 {
+        s.append(s.produce_one("k"), offset).await?;
+    }
+    let epoch = s.ok("the start", s.look_up(EARLIEST, -1)).await?.leader_epoch;
+    s.ok("a record", s.delete_records(1)).await?;
+
+    s.await_stage(Stage::StillLost).await?;
+    if !s.stops_cleanly(node) {
+        return Err(End::NotDrawn("nodes that stop cleanly"));
+    }
+    s.ok("more records", s.delete_records(3)).await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    for time in [EARLIEST, 0] {
+        let found = s.ok("the start", s.look_up(time, -1)).await?;
+        same("the log start and its epoch", (found.offset, found.leader_epoch), (3, epoch))?;
+    }
+    s.gets("a deleted offset", s.fetch(2), ErrorCode::OFFSET_OUT_OF_RANGE).await.map(drop)
 }

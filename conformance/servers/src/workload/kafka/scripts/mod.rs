@@ -1,11 +1,13 @@
 //! The [scripts](crate::workload::scripts) of Kafka's protocol. Each has a topic, a group and a transactional id to itself.
 
 mod adding_replicas;
+mod cleaner_passes;
 mod cleanup;
 mod cluster;
 mod compacted_logs;
 mod connections;
 mod consumer_groups;
+mod fetches;
 mod followers;
 mod group_failover;
 mod group_fences;
@@ -13,6 +15,7 @@ mod group_metadata;
 mod group_timers;
 mod groups;
 mod isr;
+mod isr_changes;
 mod log_starts;
 mod logs;
 mod lost_broker;
@@ -68,14 +71,16 @@ impl Scripted for Kafka {
     type Script = Script;
 
     const SCRIPTS: Table<Script> = table! {
-        RECORDS => purgatory::{waiting_retries};
+        RECORDS => fetches::{session_partitions, large_responses, redirections};
+        RECORDS => purgatory::{waiting_retries, closed_segment};
         RECORDS => records::{versions, leader_epochs, fetch_limits, fetch_session, validation, sequences};
         RECORDS => records::{invalid_writes, special_offsets};
         RECORDS => several::{several_partitions};
         RECORDS => purgatory::{summed_fetch, stable_fetch, partial_timeout};
         RECORDS => rewrites::{recompression, append_time};
         RECORDS => connections::{pipelining, session_updates};
-        CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log};
+        CLEANUP => cleaner_passes::{delete_horizons, expired_markers, compacted_tail};
+        CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log, checkpointed_start};
         CLEANUP => cleanup::{dirty_ratio, overdue_segment, both_policies};
         CLEANUP => cleanup::{segment_age, compaction_deadline};
         CLEANUP => cleanup::{retained_producer, uncommitted_cleanup, former_compaction};
@@ -87,6 +92,8 @@ impl Scripted for Kafka {
         TOPICS => several::{several_topics};
         TOPICS => cluster::{brokers, pages, cluster_default, overridden_limits};
         TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};
+        REPLICAS => isr_changes::{refused_isr_changes, pending_expansion, abandoned_join};
+        REPLICAS => isr_changes::{unheard_follower, fenced_follower, failed_fetches};
         REPLICAS => logs::{trimmed_tail, whole_tail};
         REPLICAS => adding_replicas::{frozen_watermark, low_watermarks, repeated_move};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};

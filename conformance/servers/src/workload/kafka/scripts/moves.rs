@@ -52,13 +52,14 @@ async fn throttled_move(s: &mut Script, side: &str) -> Step {
 /// A cancellation removes a new replica that leads already.
 pub(super) async fn cancelled_move(s: &mut Script) -> Step {
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
-    s.create_in_sync(&[spare], "2").await?;
+    // With a higher minimum, Kafka 4.3.1 keeps the removed replica in the ELR, and elects nobody once the other has crashed.
+    s.create_in_sync(&[spare], "1").await?;
     s.await_stage(Stage::Lagging).await?;
     s.ok("two new replicas", s.reassign(Some(&[isolated, lagging].map(|node| s.id_of(node))))).await?;
     s.await_isr(&[spare, isolated]).await?;
     s.until("a new replica", s.elect(PREFERRED, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
-    s.await_isr(&[isolated, spare]).await?;
     s.append(s.produce_one("a"), 1).await?;
+    s.await_isr(&[isolated, spare]).await?;
     s.ok("a move", s.reassign(None)).await?;
     s.await_isr(&[spare]).await?;
     s.append(s.produce_one("b"), 2).await?;

@@ -157,3 +157,18 @@ pub(super) async fn waiting_retries(s: &mut Script) -> Step {
     same("whether an uncommitted retry is confirmed", second == Some(ErrorCode::NONE), false)?;
     same("whether a committed retry times out", first == Some(ErrorCode::REQUEST_TIMED_OUT), false)
 }
+
+/// A fetch does not wait without `min_bytes`, or for a segment that is closed.
+pub(super) async fn closed_segment(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    s.create_segmented_on(Some(&nodes[..1]), &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    s.ok("no min_bytes", waiting(s, &[1], 0)).await?;
+    let (mut consumer, request) = (s.fork(), waiting(s, &[0], 1 << 16));
+    tokio::try_join!(consumer.ok("a segment that closes", request.clone()), async {
+        sleep_ms(PAUSE_MS).await;
+        s.roll().await?;
+        s.attempt.note_wait("a fetch whose segment has closed".to_owned())
+    })?;
+    s.ok("a closed segment", request).await.map(drop)
+}

@@ -38,7 +38,7 @@ pub(super) const BY_NAME: i16 = 12;
 
 /// The times of ListOffsets for the first local record (KIP-405), and for the last one in tiered storage (KIP-1005).
 const EARLIEST_LOCAL: i64 = -4;
-const LATEST_TIERED: i64 = -5;
+pub(super) const LATEST_TIERED: i64 = -5;
 
 /// The replica id with which ListOffsets may ask a follower.
 pub(super) const DEBUGGING: i32 = -2;
@@ -188,13 +188,17 @@ impl Script {
         self.client.shared.context.settings.get(SESSION_SLOTS).is_none_or(|slots| slots != "1")
     }
 
-    /// What the leader knows of a producer.
-    pub(super) async fn producer_state(&mut self, id: i64) -> Step<Option<ProducerState>> {
+    pub(super) fn describe_producers(&self) -> DescribeProducersRequest {
         let topics = vec![TopicRequest {
             name: self.partition.name.clone(),
             partition_indexes: vec![self.partition.index],
         }];
-        let all = self.ok("a partition", DescribeProducersRequest { topics }).await?.active_producers;
+        DescribeProducersRequest { topics }
+    }
+
+    /// What the leader knows of a producer.
+    pub(super) async fn producer_state(&mut self, id: i64) -> Step<Option<ProducerState>> {
+        let all = self.ok("a partition", self.describe_producers()).await?.active_producers;
         Ok(all.into_iter().find(|one| one.producer_id == id))
     }
 }
@@ -575,6 +579,7 @@ pub(super) async fn invalid_writes(s: &mut Script) -> Step {
     if s.client.shared.context.statuses.was_served(&crate::workload::kafka::commits::committer(1)) {
         (unknown.partition.name, s.version) = (OFFSETS_TOPIC.into(), Some(BY_NAME));
         s.gets("an internal topic", unknown.produce_one("k"), ErrorCode::INVALID_TOPIC_EXCEPTION).await?;
+        s.gets("an internal topic", unknown.delete_records(0), ErrorCode::INVALID_TOPIC_EXCEPTION).await?;
     }
     let session_id = s.ok("a new session", FetchRequest { session_epoch: 0, ..s.fetch(0) }).await?.session_id;
     if session_id != 0 && s.has_session_slots() {
@@ -582,7 +587,8 @@ pub(super) async fn invalid_writes(s: &mut Script) -> Step {
         let request = FetchRequest { session_id, session_epoch: 1, ..s.fetch(0) };
         s.gets("names in a session with ids", request, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR).await?;
     }
-    s.append(s.produce_one("k"), 0).await
+    s.version = Some(7);
+    s.append(s.produce(compressed(batch_of("k", &[now()]), Codec::Zstd)), 0).await
 }
 
 /// Lookups in a log that starts in the middle of a batch.
@@ -610,6 +616,10 @@ pub(super) async fn special_offsets(s: &mut Script) -> Step {
     for (time, version) in [(MAX_TIMESTAMP, 6), (EARLIEST_LOCAL, 7), (LATEST_TIERED, 8), (-99, 9)] {
         s.version = Some(version);
         s.gets("a time that its version lacks", s.look_up(time, -1), ErrorCode::UNSUPPORTED_VERSION).await?;
+    }
+    for (time, version) in [(MAX_TIMESTAMP, 7), (EARLIEST_LOCAL, 8), (LATEST_TIERED, 9)] {
+        s.version = Some(version);
+        s.ok("a time in its first version", s.look_up(time, -1)).await?;
     }
     let mut twice = s.look_up(LATEST, -1);
     twice.topics[0].partitions.extend_from_within(..);

@@ -4,7 +4,7 @@ use highwater_conformance_history::kafka::LATEST;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest};
 
-use super::records::{BY_NAME, batch_counts, batch_of};
+use super::records::{BY_NAME, LATEST_TIERED, batch_counts, batch_of};
 use super::script::Script;
 use super::topics::{SET, creating};
 use crate::client::now;
@@ -75,8 +75,9 @@ pub(super) async fn several_partitions(s: &mut Script) -> Step {
     }
     s.partition.index = 1;
     s.offset(LATEST).await?;
+    let time = now();
     for round in 0..2 {
-        let writes = each(&mut topics, |one, count| one.produce(batch_of("k", &vec![now(); count])));
+        let writes = each(&mut topics, |one, count| one.produce(batch_of("k", &vec![time + round; count])));
         s.version = Some(BY_NAME);
         let found =
             s.whole("five partitions", by_topic!(topic_data, partition_data, writes)).await?.responses;
@@ -97,6 +98,31 @@ pub(super) async fn several_partitions(s: &mut Script) -> Step {
         "five end offsets",
         results!(found, name, partitions, partition_index, offset),
         expected([2, 4, 6]),
+    )?;
+
+    for (third, result) in [(time + 1, 3), (time + 2, -1), (LATEST_TIERED, -1)] {
+        let lookups =
+            each(&mut topics, |one, count| one.look_up(if count == 3 { third } else { time + 1 }, -1));
+        let found = s.whole("five partitions", by_topic!(topics, partitions, lookups)).await?.topics;
+        let found = results!(found, name, partitions, partition_index, offset);
+        same("the offsets for five times", found, expected([1, 2, result]))?;
+    }
+
+    let epochs = each(&mut topics, |one, _| one.end_of(0, -1));
+    let found = s.whole("five partitions", by_topic!(topics, partitions, epochs)).await?.topics;
+    let end =
+        |one: &highwater_wire::messages::offset_for_leader_epoch::response::EpochEndOffset| one.end_offset;
+    same("the ends of five epochs", results!(found, topic, partitions, partition, end), expected([2, 4, 6]))?;
+
+    let producers = each(&mut topics, |one, _| one.describe_producers());
+    let found = s.whole("five partitions", by_topic!(topics, partition_indexes, producers)).await?.topics;
+    let count = |one: &highwater_wire::messages::describe_producers::response::PartitionResponse| {
+        one.active_producers.len()
+    };
+    same(
+        "the producers of five partitions",
+        results!(found, name, partitions, partition_index, count),
+        expected([0; 3]),
     )?;
 
     let deletions = each(&mut topics, |one, count| one.delete_records(count as i64));

@@ -472,8 +472,14 @@ pub(super) async fn replaced_settings(s: &mut Script) -> Step {
 /// A refused request and a deleted topic leave no settings behind.
 pub(super) async fn discarded_settings(s: &mut Script) -> Step {
     const LIMIT: (&str, &str) = ("max.message.bytes", "50");
-    s.create_as(s.topic(1, 1, &[LIMIT, ("flush.ms", "20")])).await?;
-    s.ok("a topic", s.delete_topic()).await?;
+    // This topic is not read after a restart, at which Kafka 4.3.1 may give it the deleted one's settings.
+    let mut reused = s.other("reused");
+    reused.create_as(reused.topic(1, 1, &[LIMIT, ("flush.ms", "20")])).await?;
+    reused.ok("a topic", reused.delete_topic()).await?;
+    reused.create_partitions(1).await?;
+    reused.append(reused.produce_one("k"), 0).await?;
+    reused.await_settings("").await?;
+
     s.gets("too many replicas", creating(s.topic(1, 99, &[LIMIT])), ErrorCode::INVALID_REPLICATION_FACTOR)
         .await?;
     s.create_partitions(1).await?;

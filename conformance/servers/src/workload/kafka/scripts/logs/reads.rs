@@ -122,7 +122,11 @@ impl Log {
             let (found, limit) = (s.ok("a time", request).await?, self.model.limit(is_committed));
             let first = records.iter().find(|it| it.1 >= if time == MAX_TIMESTAMP { newest } else { time });
             match (time, first.copied()) {
-                (EARLIEST, _) => same("the earliest offset", found.offset, self.model.start)?,
+                (EARLIEST, _) => same(
+                    "the earliest offset and its epoch",
+                    (found.offset, found.leader_epoch),
+                    (self.model.start, epochs.first().map_or(found.leader_epoch, |it| it.0)),
+                )?,
                 (LATEST, _) => same("the latest offset", found.offset, limit)?,
                 // Kafka searches only the segment with the deleted record.
                 (_, Some((offset, _))) if offset < self.model.start => {}
@@ -151,6 +155,13 @@ impl Log {
                 (found.leader_epoch, found.end_offset),
                 (*last, end),
             )?;
+            for offset in [end, end + 1] {
+                let mut request = FetchRequest { max_bytes: 1, ..s.fetch(offset) };
+                request.topics[0].partitions[0].last_fetched_epoch = epoch;
+                let found = s.read("the end of an epoch", request).await?.diverging_epoch;
+                let expected = if (epoch, offset) == (*last, end) { (-1, -1) } else { (*last, end) };
+                same("the diverging epoch", (found.epoch, found.end_offset), expected)?;
+            }
         }
         Ok(())
     }

@@ -1,0 +1,121 @@
+//! Scripts about what one pass of the cleaner leaves to the next: delete horizons, markers and the first dirty offset.
+
+use highwater_core::batch::{BatchBuilder, BatchHeader, Codec};
+
+use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
+use super::records::compressed;
+use super::script::{HOUR_MS, LONG_MS, Script};
+use super::topics::SET;
+use super::transactions::Producer;
+use crate::client::now;
+use crate::workload::kafka::read_committed::whole_batches;
+use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
+
+/// The attribute that makes a batch's base timestamp its delete horizon (KIP-534).
+const DELETE_HORIZON: i16 = 0x40;
+
+fn horizon(header: BatchHeader) -> Option<i64> {
+    (header.attributes & DELETE_HORIZON != 0).then_some(header.base_timestamp)
+}
+
+/// The first batch from this offset on.
+async fn header_at(s: &mut Script, offset: i64) -> Step<Option<BatchHeader>> {
+    let data = s.read("a batch", s.fetch(offset)).await?;
+    Ok(whole_batches(&data).next().map(|it| *it.header()))
+}
+
+/// A batch keeps its first delete horizon and its codec while it loses records. A marker outlasts its transaction's records.
+pub(super) async fn delete_horizons(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &[COMPACT[0], COMPACT[1], ("delete.retention.ms", HOUR)])
+        .await?;
+    let (mut batch, began) = (BatchBuilder::default(), now());
+    for key in ["a", "deleted", "b"] {
+        batch.record(began - 9 * HOUR_MS, Some(key.as_bytes()), None);
+    }
+    s.append(s.produce(compressed(batch.build(), Codec::Gzip)), 0).await?;
+    for is_commit in [false, true] {
+        producer.write(s, "a").await?;
+        producer.end(s, is_commit).await?;
+    }
+    s.await_stable().await?;
+    s.await_compaction("deleted b a", "deleted b a").await?;
+    s.roll().await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.await_compaction("deleted b a", "deleted b a").await?;
+    let first = header_at(s, 0).await?.and_then(horizon);
+    let is_due = first.map(|at| (began + HOUR_MS / 2..now() + 3 * HOUR_MS / 2).contains(&at));
+    same("whether the delete horizon is delete.retention.ms after a pass", is_due, Some(true))?;
+    let marker = header_at(s, 4).await?.map(|it| (it.base_offset, it.count));
+    same("a marker within delete.retention.ms", marker, Some((4, 1)))?;
+    s.ok("a shorter retention", s.alter(SET, "delete.retention.ms", "1")).await?;
+    s.ok("a record", s.produce_one("b")).await?;
+    s.await_compaction("deleted a b", "deleted a b").await?;
+    let found = header_at(s, 0).await?.map(|it| (it.base_offset..it.end_offset(), it.codec(), horizon(it)));
+    same("a rewritten batch's offsets, codec and delete horizon", found, Some((0..3, Codec::Gzip, first)))
+}
+
+/// The markers of transactions without records expire. A batch stays of one that alone has its producer's epoch.
+pub(super) async fn expired_markers(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &[COMPACT[0], COMPACT[1], ("delete.retention.ms", "1")]).await?;
+    let (fenced, mut last) = (s.producer_id().await?, 0);
+    s.ok("a marker", s.abort_marker((fenced, 3), 0)).await?;
+    for is_commit in [true, false, true] {
+        last = producer.write(s, "a").await?;
+        producer.end(s, is_commit).await?;
+    }
+    s.await_stable().await?;
+    s.await_compaction("a", "a").await?;
+    s.roll().await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(
+            s,
+            "the first batch after expired markers",
+            {
+                s.roll().await?;
+                sleep_ms(INTERVAL_MS).await;
+                header_at(s, 1).await?.map(|it| it.base_offset)
+            },
+            Some(last)
+        );
+        let first = header_at(s, 0).await?.map(|it| (it.producer_id, it.producer_epoch));
+        same("the only batch of a producer", first, Some((fenced, 3)))?;
+        same("the committed keys", s.keys(true).await?.as_str(), "a")?;
+    }
+    Ok(())
+}
+
+/// After an unclean election, the former leader truncates into a gap that compaction left. What follows is dirty again.
+pub(super) async fn compacted_tail(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, .. } = s.attempt.roles()?;
+    let replicas = [isolated, lagging];
+    let config = [COMPACT[0], COMPACT[1], (MIN_ISR, "1"), (UNCLEAN_ELECTION, "true")];
+    s.create_segmented_on(Some(&replicas), &config).await?;
+    for key in ["a", "x"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    s.await_isr(&replicas).await?;
+
+    s.await_stage(Stage::Lagging).await?;
+    for key in ["x", "x", "x", "lost"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    s.await_compaction("a x lost", "a x lost").await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    s.await_takeover().await?;
+    s.ok("a record", s.produce_one("b")).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.move_to(&replicas).await?;
+        for key in ["b", "x"] {
+            s.ok("a record", s.produce_one(key)).await?;
+        }
+        s.await_compaction("a b x", "a b x").await?;
+    }
+    Ok(())
+}
