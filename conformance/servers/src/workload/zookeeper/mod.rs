@@ -44,6 +44,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the clients may take to close their sessions.
 const CLOSING: Duration = Duration::from_secs(30);
 
+/// The smallest `snapCount` that is drawn.
+const FEWEST_TRANSACTIONS: &str = "150";
+
+const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
+
 /// The setting for the user who may do anything, and `super` with the usual password.
 const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";
 const SUPER_USER: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
@@ -121,21 +126,29 @@ impl Workload for ZooKeeper {
     fn settings(rng: &mut Rng, nodes: usize, _: u64) -> Vec<(&'static str, String)> {
         let choices: [(&str, &[&str]); 10] = [
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
-            ("snapCount", &["150", "150", "400", "1500", "100000"]),
+            ("snapCount", &[FEWEST_TRANSACTIONS, FEWEST_TRANSACTIONS, "400", "1500", "100000"]),
             ("commitLogCount", &["5", "60", "500", "5000"]),
             ("snapshotSizeFactor", &["-1", "0.05", "0.33", "1"]),
             ("snapSizeLimitInKb", &["", "", "200"]),
             // ZooKeeper 3.9.5 has failed to read its own log with 8 KiB. These exceed any burst of the workload.
             ("preAllocSize", &["1024", "2048"]),
-            ("autopurge.purgeInterval", &["", "1"]),
+            (PURGE_INTERVAL, &["", "1"]),
             ("extendedTypesEnabled", &["", "true", "true"]),
             (SUPER_DIGEST, &[SUPER_USER]),
             ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
             // Far more than are open at once, and far fewer than are opened.
             ("maxClientCnxns", &["300"]),
         ];
-        let drawn = choices.map(|(key, values)| (key, values[rng.usize(..values.len())].to_owned()));
-        drawn.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+        let mut drawn = BTreeMap::from(choices.map(|(key, values)| (key, values[rng.usize(..values.len())])));
+        // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
+        if drawn["snapCount"] == FEWEST_TRANSACTIONS {
+            drawn.insert(PURGE_INTERVAL, "1");
+        }
+        drawn
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(key, it)| (key, it.to_owned()))
+            .collect()
     }
 
     async fn start(context: Context<Op>, mut rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {

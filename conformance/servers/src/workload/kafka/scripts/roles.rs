@@ -76,6 +76,6 @@ impl Script {
                 return Ok(());
             }
         }
-        Err(End::NotDrawn("a coordinator on the node that a script needs"))
+        Err(End::NotDrawn("a coordinator on the right node"))
     }
 }
