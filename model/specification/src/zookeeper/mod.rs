@@ -197,7 +197,9 @@ impl State {
 
     fn fire_broker_change(&mut self) {
         for broker in &mut self.brokers {
-            broker.context.broker_change |= broker.phase == Phase::Active && broker.gets_watch_events();
+            if broker.phase == Phase::Active && broker.gets_watch_events() {
+                broker.context.broker_change = true;
+            }
         }
     }
 
@@ -560,7 +562,8 @@ impl ZooKeeper {
             }
             if next.broker_ids[id] == Some(session) {
                 next.broker_ids[id] = None;
-                for broker in &mut next.brokers {
+                for broker in next.brokers.iter_mut().filter(|it| it.context.same_broker_epoch.contains(&id))
+                {
                     broker.context.same_broker_epoch.remove(&id);
                 }
                 next.fire_broker_change();
@@ -606,15 +609,17 @@ impl Model for ZooKeeper {
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         use Action::*;
         let ids = || 0..state.brokers.len();
-        for id in ids() {
+        for (id, Broker { context, partitions, .. }) in state.brokers.iter().map(|it| &**it).enumerate() {
             actions.extend([false, true].map(|response_lost| CreateController { id, response_lost }));
             actions.extend([FindController(id), WatchController(id), HandleControllerDeletion(id)]);
             actions.extend([RegisterBroker(id), HandleExpiry(id), IncrementEpoch(id), AdoptEpoch(id)]);
             actions.extend([OnControllerFailover(id), HandleBrokerChange(id)]);
-            actions.extend(ids().map(|to| SendLeaderAndIsr { id, to }));
-            for partition in 0..state.partitions.len() {
+            actions.extend(context.live_brokers.iter().map(|&to| SendLeaderAndIsr { id, to }));
+            for partition in 0..context.partitions.len() {
                 let leaders = ids().map(Some).chain([None]);
                 actions.extend(leaders.map(|leader| ElectLeader { id, partition, leader }));
+            }
+            for (&partition, _) in partitions.iter().filter(|(_, known)| known.leader == Some(id)) {
                 actions.extend(ids().map(|follower| ShrinkIsr { id, partition, follower }));
             }
             actions.extend([Connect(id), Disconnect(id), Pause(id), Resume(id), Crash(id)]);

@@ -24,8 +24,13 @@ fn rename_owner(owner: &mut Option<Session>, names: &[usize]) {
     }
 }
 
-fn has_names(broker: &Broker) -> bool {
-    !broker.partitions.is_empty() || broker.context != ControllerContext::default()
+/// Whether these new ids may change what a broker knows.
+fn is_renamed(broker: &Broker, names: &[usize]) -> bool {
+    let changes = |LeaderAndIsr { leader, isr, .. }: &LeaderAndIsr| {
+        leader.is_some_and(|id| names[id] != id) || isr.iter().any(|&id| !isr.contains(&names[id]))
+    };
+    broker.partitions.iter().any(|(_, known)| changes(known))
+        || broker.context != ControllerContext::default()
 }
 
 impl Specification for Recipe {
@@ -105,7 +110,7 @@ impl Specification for ZooKeeper {
         };
         next.broker_ids.iter_mut().chain([&mut next.controller]).for_each(|owner| rename_owner(owner, names));
         next.partitions.iter_mut().for_each(rename_partition);
-        for broker in next.brokers.iter_mut().filter(|broker| has_names(broker)) {
+        for broker in next.brokers.iter_mut().filter(|broker| is_renamed(broker, names)) {
             let broker = &mut **broker;
             let context = &mut broker.context;
             broker.partitions.values_mut().chain(&mut context.partitions).for_each(rename_partition);
