@@ -117,6 +117,12 @@ pub(super) async fn permissions(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// ZooKeeper's leader checks writes against the old ACL until it has applied a setACL, which a follower may confirm sooner.
+async fn await_new_acl(s: &mut Script) -> Step {
+    let leader = s.server(true).await;
+    s.open(leader).await.map(drop)
+}
+
 /// Identities add up, belong to a connection, and reach the leader from each server.
 pub(super) async fn identities(s: &mut Script) -> Step {
     s.begin().await?;
@@ -142,6 +148,7 @@ pub(super) async fn identities(s: &mut Script) -> Step {
         next.gets("one of the users", set(&path), OK).await?;
         if s.context.settings.contains_key(SUPER_DIGEST) {
             next.ok("an ACL for nobody", set_acl(&path, "digest:nobody:hash:r")).await?;
+            await_new_acl(s).await?;
             for (secret, expected) in [("other", DENIED), (PASSWORD, OK)] {
                 next.gets("the superuser", auth("digest", &format!("super:{secret}")), OK).await?;
                 next.gets("the superuser", set(&path), expected).await?;
@@ -197,6 +204,7 @@ pub(super) async fn denials(s: &mut Script) -> Step {
     for request in [create_guarded(&a, "world:anyone:ca"), create(&child), set_acl(&a, "world:anyone:r")] {
         client.ok("a read-only znode with an open child", request).await?;
     }
+    await_new_acl(s).await?;
     let after = |request| multi([create_guarded(&b, nobody), request]);
     let cases = [
         ("a child that exists", create(&child), DENIED),
@@ -277,6 +285,7 @@ pub(super) async fn shared_acls(s: &mut Script) -> Step {
                 )?;
             }
             *aversion += 1;
+            await_new_acl(s).await?;
         }
         client.gets("a new ACL", set(path), if may_write(*number) { OK } else { DENIED }).await?;
         for (path, number, _) in &znodes {
