@@ -201,9 +201,10 @@ pub(super) fn leader_knows_the_producer(log: &Log<'_>) -> Checked {
                 let sent_later =
                     batches[place + 1..].iter().take_while(|later| later.first().start <= attempt.ended());
                 let later = sent_later.filter(|later| later.may_be_stored()).take(BATCHES_KNOWN).count();
-                // A leader that restarted or truncated knows only the last batch.
+                // A leader that restarted or truncated knows only the last batch. Without epochs, it may have followed in between.
                 let is_same_leader = batch.acknowledged.is_some_and(|one| {
                     one.ended() < attempt.start
+                        && one.op.leader_epoch.is_some()
                         && (one.node, one.op.leader_epoch) == (attempt.node, attempt.op.leader_epoch)
                         && one.at == batch.first().at
                         && log.leaders.values().all(|view| {

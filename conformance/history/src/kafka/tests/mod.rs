@@ -139,7 +139,10 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("deleted_records_stay_deleted", "1 n1 ok delete-records offset=3 low_watermark=3; 2 n1 ok list-offsets timestamp=-2 offset=0"),
         ("deleted_records_stay_deleted",
             "LEADS; 1 n1 ok delete-records offset=3; 2 n2 ok fetch offset=2 log_start_offset=0; 3 n1 ok metadata leader=1 leader_epoch=0 isr=[1,2]"),
-("leader_knows_the_producer", "1 n1 ok produce [a] FIRST offset=0; 2 n1 kill; 3 n1 start; 4 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER produce [b] SECOND"),
+        ("leader_knows_the_producer",
+            "LEADS; 1 n1 ok produce [a] FIRST offset=0 leader_epoch=0; 2 n1 ok produce [b] SECOND offset=1 leader_epoch=0
+             3 n1 ok produce [c] THIRD offset=2 leader_epoch=0; 4 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER produce [b] SECOND leader_epoch=0"),
+        ("leader_knows_the_producer", "1 n1 ok produce [a] FIRST offset=0; 2 n1 kill; 3 n1 start; 4 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER produce [b] SECOND"),
         ("records_keep_their_timestamps", "1 n1 ok produce [a+5] offset=0; 2 n1 ok fetch [a@0+6] offset=0"),
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9 b+5 c+9] offset=0; 2 n1 ok list-offsets timestamp=6 offset=2"),
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9] offset=0; 2 n1 ok list-offsets timestamp=6"),
@@ -257,6 +260,11 @@ fn what_kafka_permits_is_no_anomaly() {
             "a restarted leader knows only the last batch",
             "1 n1 ok produce [a] FIRST offset=0; 2 n1 ok produce [b] SECOND offset=1; 3 n1 ok produce [c] THIRD offset=2
              4 n1 stop; 5 n1 start; 6 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER produce [b] SECOND",
+        ),
+        (
+            "a leader without epochs may have followed and truncated",
+            "1 n1 ok produce [a] FIRST offset=0; 2 n1 ok produce [b] SECOND offset=1; 3 n1 ok produce [c] THIRD offset=2
+             4 n1 ok produce [d] offset=3; 5 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER produce [b] SECOND",
         ),
         ("a deposed coordinator", "1 n1 ok offset-commit offset=1; 2 n2 ok offset-commit offset=2; 3 n1 ok offset-fetch offset=1; 4 n1 unknown offset-commit offset=3"),
         ("a late commit", "1-2 n1 unknown offset-commit offset=1; 3 n1 ok offset-commit offset=2; 4 n1 ok offset-fetch offset=1"),
