@@ -214,8 +214,13 @@ pub(super) fn leader_knows_the_producer(log: &Log<'_>) -> Checked {
                 });
                 let must_know =
                     batch.attempts.len() == 1 || later == 0 || is_same_leader && later < BATCHES_KNOWN;
+                // In Kafka 0.11 a marker takes the place of the last batch. No producer waits for such a retry.
+                let is_late = batch.acknowledged.is_some_and(|one| one.ended() < attempt.start)
+                    && batch
+                        .transaction
+                        .is_some_and(|own| own.ends.iter().any(|end| end.start < attempt.ended()));
                 ensure!(
-                    !(has_it && must_know),
+                    !has_it || !must_know || is_late,
                     [
                         acknowledged,
                         log.end_offsets.get(&attempt.at).map(|end| end.witness),
