@@ -138,13 +138,22 @@ fn check<'a>(
         let source = writes[..writes.partition_point(|(start, _)| *start <= read.ended())]
             .last()
             .map(|(_, write)| *write);
+        let same = || register.writes.iter().find(|write| write.op.value() == read.op.value()).copied();
+        let similar = || {
+            let earlier = ok(&register.writes).filter(|write| write.start <= read.ended());
+            earlier.filter(|write| write.op.offset == read.op.offset).last().filter(|_| same().is_none())
+        };
         ensure!(
             source.is_some() || read.op.offset.is_none(),
-            [register.writes.iter().find(|write| write.op.value() == read.op.value()).copied(), read],
-            "an offset that was committed",
-            "{} returned {} for {topic}-{partition} in {group}, which was refused or never committed",
+            [same().or_else(similar), read],
+            "an offset that was committed, with its metadata",
+            "{} returned {} for {topic}-{partition} in {group}, which was {}",
             read.place(),
-            words::committed(read.op)
+            words::committed(read.op),
+            similar().map_or_else(
+                || "refused or never committed".to_owned(),
+                |write| format!("committed with the metadata {:?}", write.op.metadata)
+            )
         );
         let confirmation = confirmed.get(&read.at).copied();
         let is_current = confirmation.is_some() || index.faults.is_recovered(read.start);

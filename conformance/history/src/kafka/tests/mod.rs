@@ -309,6 +309,16 @@ fn defects_of_kafka_are_warnings() {
 }
 
 #[test]
+fn lost_metadata_of_an_offset_is_named() {
+    let findings =
+        history("1 n1 ok offset-commit offset=1 metadata=m; 2 n1 ok offset-fetch offset=1").check();
+    assert_eq!(
+        findings.anomalies[0].found,
+        "n1 returned 1 for t-0 in g, which was committed with the metadata \"m\""
+    );
+}
+
+#[test]
 fn history_that_never_reads_its_writes_does_not_pass() {
     assert!(
         history("1 n1 ok produce [a] offset=0").check().unverified[0]
