@@ -1,5 +1,5 @@
-//! Clients of the service: sessions and writes. In an audit they also read, watch and sync, and the monitor
-//! checks the results.
+//! Clients of the service: sessions and writes. In an audit they also read, watch, sync and change servers,
+//! so that writes meet other requests. The workload checks the responses to those.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -34,8 +34,8 @@ const ENDING: Duration = Duration::from_secs(20);
 /// The client that closes other clients' sessions. No scenario uses this name.
 const GHOST: Name = Name(0);
 
-/// A password that clients try in an audit. No server may accept it.
-pub(super) const WRONG_PASSWORD: [u8; 16] = [0xff; 16];
+/// A password that clients try in an audit.
+const WRONG_PASSWORD: [u8; 16] = [0xff; 16];
 
 /// All clients and their connections.
 #[derive(Default)]
@@ -437,7 +437,7 @@ impl Client {
 }
 
 /// Why a multi failed, if it did.
-pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
+fn failed(response: &Response) -> Option<ErrorCode> {
     let Response::Multi(response) = response else { return None };
     let mut errors = response.results.iter().filter_map(|result| match result {
         OpResult::Error(number) => ErrorCode::from_number(*number),

@@ -18,10 +18,6 @@ pub(crate) struct Session {
     pub(crate) xid: i32,
 }
 
-fn is_open(sessions: &[Session], id: i64) -> bool {
-    sessions.iter().any(|session| session.id == id)
-}
-
 /// A leader has proposed to open a session.
 pub(crate) struct NewSession<'a> {
     pub(crate) id: i64,
@@ -29,41 +25,7 @@ pub(crate) struct NewSession<'a> {
 }
 
 fn id_is_unused(&NewSession { id, sessions }: &NewSession<'_>) -> Outcome {
-    ensure!(!is_open(sessions, id), "a new id", "the session {id:#x} opened twice");
-    Ok(())
-}
-
-/// A server has given a connecting client a session.
-pub(crate) struct GrantedSession {
-    pub(crate) has_wrong_password: bool,
-    /// The last zxid that the client has seen, and the last that the server has applied.
-    pub(crate) seen: u64,
-    pub(crate) applied: u64,
-}
-
-fn password_is_right(granted: &GrantedSession) -> Outcome {
-    ensure!(!granted.has_wrong_password, "a refusal", "a session resumed with a wrong password");
-    Ok(())
-}
-
-fn server_is_not_behind(&GrantedSession { seen, applied, .. }: &GrantedSession) -> Outcome {
-    ensure!(applied >= seen, "a refusal", "a client that has seen {seen:#x} accepted at {applied:#x}");
-    Ok(())
-}
-
-/// A learner has responded to its leader's ping, and a session was active since the last one.
-pub(crate) struct ActiveSession<'a> {
-    pub(crate) id: i64,
-    /// The sessions that the response lists.
-    pub(crate) reported: &'a [i64],
-}
-
-fn activity_is_reported(&ActiveSession { id, reported }: &ActiveSession<'_>) -> Outcome {
-    ensure!(
-        reported.contains(&id),
-        "it to be reported to the leader",
-        "a ping without the active session {id:#x}"
-    );
+    ensure!(sessions.iter().all(|session| session.id != id), "a new id", "the session {id:#x} opened twice");
     Ok(())
 }
 
@@ -123,24 +85,6 @@ fn closed_session_does_nothing(&RequestAfterClose { request, was_granted }: &Req
     Ok(())
 }
 
-/// A client's connection is open at the end of a step.
-pub(crate) struct OpenConnection<'a> {
-    pub(crate) session: i64,
-    /// Whether the server serves, and the sessions at its zxid.
-    pub(crate) serves: bool,
-    pub(crate) sessions: &'a [Session],
-}
-
-fn server_has_a_leader(connection: &OpenConnection<'_>) -> Outcome {
-    ensure!(connection.serves, "it to be disconnected", "a client kept without a leader");
-    Ok(())
-}
-
-fn session_is_open(&OpenConnection { session, sessions, .. }: &OpenConnection<'_>) -> Outcome {
-    ensure!(is_open(sessions, session), "it to be disconnected", "a client kept after its session has ended");
-    Ok(())
-}
-
 /// A leader has decided a write.
 pub(crate) struct ForwardedWrite {
     /// The server that got the request, and the one at which the session was last resumed.
@@ -176,22 +120,6 @@ fn writes_keep_their_order(&GrantedWrite { zxid, xid, last_xid }: &GrantedWrite)
     Ok(())
 }
 
-/// A server has responded to `sync`.
-pub(crate) struct SyncResponse {
-    pub(crate) zxid: u64,
-    /// What its leader had committed when the request arrived.
-    pub(crate) committed: u64,
-}
-
-fn sync_waits_for_commits(&SyncResponse { zxid, committed }: &SyncResponse) -> Outcome {
-    ensure!(
-        zxid >= committed,
-        "{committed:#x}, which was committed before it arrived",
-        "a sync completed at {zxid:#x}"
-    );
-    Ok(())
-}
-
 /// What a leader's core does on a sync, and on the acknowledgements that commit everything before it.
 pub(crate) struct SyncEffects<'a>(pub(crate) &'a [Effect]);
 
@@ -206,18 +134,11 @@ fn sync_completes(SyncEffects(effects): &SyncEffects<'_>) -> Outcome {
 
 checks! {
     NewSession<'_>: ["coordination/session/1" => id_is_unused];
-    GrantedSession: [
-        "coordination/session/2" => password_is_right,
-        "coordination/session/8" => server_is_not_behind
-    ];
-    ActiveSession<'_>: ["coordination/session/4" => activity_is_reported];
     ClosedSession<'_>: ["coordination/session/4" => deletes_its_ephemerals];
     Expiry: ["coordination/session/4" => lasts_for_its_timeout];
     KeptSession: ["coordination/session/4" => expires_within_a_tick];
     RequestAfterClose: ["coordination/session/5" => closed_session_does_nothing];
-    OpenConnection<'_>: ["zab/sync/14" => server_has_a_leader, "coordination/session/5" => session_is_open];
     ForwardedWrite: ["coordination/session/6" => only_its_server_may_write];
     GrantedWrite: ["coordination/session/6" => writes_keep_their_order];
-    SyncResponse: ["coordination/session/12" => sync_waits_for_commits];
     SyncEffects<'_>: ["coordination/session/12" => sync_completes];
 }

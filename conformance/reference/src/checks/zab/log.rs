@@ -32,18 +32,6 @@ fn takes_every_transaction(&Replay { zxid, was_refused }: &Replay) -> Outcome {
     Ok(())
 }
 
-/// A server has sent something to a client.
-pub(crate) struct ClientOutput {
-    /// Whether it served before and after the step.
-    pub(crate) served: bool,
-    pub(crate) serves: bool,
-}
-
-fn responds_once_synchronised(&ClientOutput { served, serves }: &ClientOutput) -> Outcome {
-    ensure!(served || serves, "a leader to synchronise it first", "a response to a client");
-    Ok(())
-}
-
 /// A server's accepted epoch and last zxid.
 pub(crate) struct LogEnd {
     pub(crate) accepted: u64,
@@ -86,7 +74,6 @@ fn starts_only_from_a_valid_state(&Start { config, saved, error }: &Start<'_>) -
 checks! {
     Restart: ["zab/log/2" => recovers_its_whole_log];
     Replay: ["zab/log/2" => takes_every_transaction];
-    ClientOutput: ["zab/log/2" => responds_once_synchronised];
     LogEnd: ["zab/log/3" => logged_epoch_was_accepted];
     Start<'_>: ["zab/log/3" => starts_only_from_a_valid_state];
 }

@@ -15,8 +15,8 @@ use crate::checks::zab::safety::{Delivered, LoggedRun};
 pub(super) struct History {
     pub(super) proposals: Proposals,
     /// The last transaction that any server has delivered, and the epoch in which that happened.
-    pub(super) delivered: u64,
-    pub(super) delivered_in: u64,
+    delivered: u64,
+    delivered_in: u64,
     /// Servers that have lost a disk.
     pub(super) wiped: u64,
 }

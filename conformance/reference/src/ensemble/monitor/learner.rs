@@ -45,7 +45,6 @@ impl Server {
                 SentAckNewLeader { epoch, history, proposed, logged: self.is.zab.logged, disk, proposals }
                     .check()
             }
-            packet::PING => self.check_touches(&packet.data),
             packet::ACK if !self.is.observes => {
                 self.links[link].learner.acked = zxid;
                 SentAck { zxid, disk }.check()

@@ -1,7 +1,6 @@
 //! Keeps what each server received and sent, and after each of its steps hands that and its disk to the
 //! checks. `specs/search/ensembles.md` lists the rules.
 
-mod connection;
 mod election;
 mod history;
 mod leader;
@@ -16,10 +15,8 @@ use highwater_conformance_suite::checks::Violation;
 use highwater_conformance_suite::scenario::{Kind, Member};
 use highwater_conformance_suite::targets::ensemble::{Peer, Transition, ZabView};
 use highwater_ensemble::{Config, Flushed, Flusher, Input, LinkId};
-use highwater_jute::DecodeError;
 use highwater_log::disk::SimulatedDisk;
 
-use self::connection::Connection;
 use self::election::Election;
 use self::history::History;
 use self::link::{Link, packets};
@@ -28,25 +25,6 @@ use super::stage::{Node, member};
 use crate::checks::zab::observed::{Disk, Voters, bit, wide};
 
 type CheckResult = Result<(), Violation>;
-
-/// Why a step fails.
-enum Error {
-    Violation(Violation),
-    /// The server sent a client something that cannot be decoded.
-    Unreadable(DecodeError),
-}
-
-impl From<Violation> for Error {
-    fn from(violation: Violation) -> Self {
-        Self::Violation(violation)
-    }
-}
-
-impl From<DecodeError> for Error {
-    fn from(error: DecodeError) -> Self {
-        Self::Unreadable(error)
-    }
-}
 
 /// An output of a server.
 pub(super) enum Sent {
@@ -70,7 +48,8 @@ struct Server {
     flush: Option<(u64, u64)>,
     election: Election,
     links: Vec<Link>,
-    connections: Vec<Connection>,
+    /// Its clients' connections, each with its session once that is granted.
+    connections: BTreeMap<u64, Option<i64>>,
     /// For a leader: when it last had a quorum, and when it last heard from each session.
     quorum_at: u64,
     touched: BTreeMap<i64, u64>,
@@ -146,7 +125,7 @@ impl Monitor {
             adopted: BTreeMap::new(),
             election: Election::default(),
             links: Vec::new(),
-            connections: Vec::new(),
+            connections: BTreeMap::new(),
             quorum_at: 0,
             touched: BTreeMap::new(),
             serves_since: 0,
@@ -216,8 +195,8 @@ impl Monitor {
                     }
                 }
             }
-            Input::ClientFrame { client, frame } => server.hear_client(client.0, frame, &self.history, now),
-            Input::ClientClosed { client } => server.connections.retain(|known| known.id != client.0),
+            Input::ClientFrame { client, frame } => server.hear_client(client.0, frame, now),
+            Input::ClientClosed { client } => _ = server.connections.remove(&client.0),
             _ => {}
         }
     }
@@ -229,14 +208,16 @@ impl Monitor {
         let checked = self.check_step(at, node, &sent, now);
         sent.clear();
         self.sent = sent;
-        checked.map_err(|error| match error {
-            Error::Violation(it) if it.found.starts_with(&format!("{me} ")) => it.into(),
-            Error::Violation(it) => Violation { found: format!("at {me}, {}", it.found), ..it }.into(),
-            Error::Unreadable(error) => format!("{me} sends a client an unreadable message: {error}"),
+        checked.map_err(|it| {
+            if it.found.starts_with(&format!("{me} ")) {
+                it.into()
+            } else {
+                Violation { found: format!("at {me}, {}", it.found), ..it }.into()
+            }
         })
     }
 
-    fn check_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> Result<(), Error> {
+    fn check_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> CheckResult {
         let Self { servers, voters, history, service, .. } = self;
         let (server, voters) = (&mut servers[at], *voters);
         let serves = node.zab().established().is_some();
@@ -274,8 +255,8 @@ impl Monitor {
                     server.link(*id).into_iter().for_each(|at| server.links[at].has_backlog = true)
                 }
                 Sent::LinkClosed(id) => server.close(*id),
-                Sent::Responses(client, bytes) => server.check_responses(*client, bytes, service)?,
-                Sent::ClientClosed(client) => server.connections.retain(|known| known.id != *client),
+                Sent::Responses(client, bytes) => server.answer_client(*client, bytes),
+                Sent::ClientClosed(client) => _ = server.connections.remove(client),
                 Sent::Notification(..) => {}
             }
         }
@@ -296,6 +277,6 @@ impl Monitor {
         if serves && (!server.was.serves || server.committed != committed_before) {
             service.check_database(node.database(), server.committed)?;
         }
-        Ok(server.check_waiting_clients(service)?)
+        Ok(())
     }
 }

@@ -8,6 +8,8 @@ use highwater_conformance_suite::checks::{Observation, Violation};
 use highwater_conformance_suite::scenario::{Change, Member};
 use highwater_conformance_suite::targets::ensemble::tree::Tree;
 use highwater_core::coordination::Database;
+use highwater_jute::codec::Record;
+use highwater_jute::connect::{ConnectRequest, ConnectResponse};
 use highwater_jute::{ErrorCode, Transaction, Txn};
 
 use super::super::clients::refusal;
@@ -22,10 +24,10 @@ use crate::checks::zab::safety::ProposedWrite;
 
 /// The state that results from the transactions up to a zxid.
 #[derive(Clone, Default)]
-pub(super) struct State {
-    pub(super) tree: Tree,
+struct State {
+    tree: Tree,
     /// Sorted by id.
-    pub(super) sessions: Vec<Session>,
+    sessions: Vec<Session>,
     /// The digest of the first database that was seen in this state.
     digest: Option<i64>,
 }
@@ -35,10 +37,8 @@ pub(in super::super) struct Service {
     /// Requests that have not yet become a transaction, by session and xid, each with the server it was sent
     /// to.
     requests: BTreeMap<(i64, i32), (Member, Vec<Change>)>,
-    /// The zxid and error of each request that has become a transaction.
-    pub(super) decided: BTreeMap<(i64, i32), (u64, Option<ErrorCode>)>,
     /// The state at each zxid. There is none after a request that touches `/zookeeper`.
-    pub(super) states: BTreeMap<u64, State>,
+    states: BTreeMap<u64, State>,
 }
 
 fn error_of(txn: &Txn) -> Option<ErrorCode> {
@@ -46,6 +46,33 @@ fn error_of(txn: &Txn) -> Option<ErrorCode> {
         Txn::Error(error) => ErrorCode::from_number(error.err),
         Txn::Multi(multi) => multi.txns.iter().find_map(error_of),
         _ => None,
+    }
+}
+
+impl Server {
+    /// Records a new connection, or that a session is active.
+    pub(super) fn hear_client(&mut self, id: u64, mut frame: &[u8], now: u64) {
+        match self.connections.get(&id) {
+            Some(&Some(session)) => _ = self.touched.insert(session, now),
+            Some(None) => {}
+            // Other frames may still arrive on a connection that the server has closed.
+            None => {
+                if let Ok(ConnectRequest { protocol_version: 0, .. }) = ConnectRequest::read(&mut frame) {
+                    self.connections.insert(id, None);
+                }
+            }
+        }
+    }
+
+    /// Records the session that a connection's first response grants.
+    pub(super) fn answer_client(&mut self, id: u64, bytes: &[u8]) {
+        if let Some(session @ None) = self.connections.get_mut(&id)
+            && let Some(mut body) = bytes.get(4..)
+            && let Ok(granted) = ConnectResponse::read(&mut body)
+        {
+            *session = Some(granted.session_id);
+            self.adopted.insert(granted.session_id, self.is.node);
+        }
     }
 }
 
@@ -72,9 +99,6 @@ impl Service {
             let (via, changes) = is_write.then(|| self.requests.remove(&key)).flatten().unzip();
             if let (Some(via), Some(&owner)) = (via, server.adopted.get(&key.0)) {
                 ForwardedWrite { via, owner, error }.check()?;
-            }
-            if changes.is_some() {
-                self.decided.insert(key, (zxid, error));
             }
             if is_write {
                 ProposedWrite { zxid, error, via }.check()?;
