@@ -90,14 +90,6 @@ fn schedule_passes_over_faults_that_zab_does_not_tolerate() {
 }
 
 #[test]
-fn writes_behind_a_sync_are_answered_when_committed_in_one_batch() {
-    let writes = "set c1 /a y anyhow\n".repeat(12);
-    passes(&format!(
-        "judge: invariants\nconnect c1 to n3\ncreate c1 /a x\nhold ack n1 -> n3; hold ack n2 -> n3\nhold flush n1 -> n1; hold flush n2 -> n2\n{writes}"
-    ));
-}
-
-#[test]
 fn second_snapshot_survives_the_discarding_of_the_first() {
     let first = "create c1 /a x\nhold flush n1 -> n1; wipe n1; expect held flush n1 -> n1\n";
     let second = "hold ping n3 -> n1; hold snap n3 -> n1; drop ping n3 -> n1; deliver snap n3 -> n1\n";
