@@ -36,6 +36,8 @@ struct Epoch {
     votes: BTreeMap<i32, Shown<i32>>,
     /// The candidate and the voter of each granted vote. Unlike `votes`, this outlasts the voter's disk.
     grants: BTreeSet<(i32, i32)>,
+    /// Where each candidate's log ended.
+    log_ends: BTreeMap<i32, Shown>,
     leader: Option<Shown<i32>>,
     /// The highest offset that each node has fetched from.
     fetched: BTreeMap<i32, i64>,
@@ -51,12 +53,16 @@ struct Disk {
     diverged: Option<i64>,
 }
 
+/// The latest epoch that a node's log may have records of. It only grows, so the order of connections does not matter.
+type LastEpoch = Shown;
+
 #[derive(Debug, Default)]
 pub(super) struct Quorum {
     /// Those that have sent or received a vote request. There may be more.
     voters: BTreeSet<i32>,
     epochs: Epochs<Epoch>,
     disks: BTreeMap<i32, Disk>,
+    last_epochs: BTreeMap<i32, LastEpoch>,
 }
 
 impl Quorum {
@@ -80,8 +86,13 @@ impl Quorum {
             [part] if is_election.contains(&true) || passing.is(ApiKey::Fetch) && part.is_metadata() => part,
             _ => return false,
         };
-        let Some(epoch) = part.number(Field::Epoch) else { return true };
-        let seen = passing.seen(Some(part));
+        let (epoch, seen) = (part.number(Field::Epoch), passing.seen(Some(part)));
+        let is_pre_vote = message.request.as_ref().is_some_and(|request| request.common.is(Field::PreVote));
+        // A snapshot counts as diverging.
+        if part.is(Field::Records) || part.is(Field::Diverging) || part.is(Field::Granted) && !is_pre_vote {
+            self.raise_last_epoch(passing.dialler, (epoch.unwrap_or(i64::MAX), seen.clone()));
+        }
+        let Some(epoch) = epoch else { return true };
         if message.side == Some(Side::Request) {
             self.request(findings, link, passing, part, (epoch, seen));
         } else if WITH_EPOCH.iter().any(|error| part.has_error(*error)) {
@@ -106,6 +117,10 @@ impl Quorum {
         if passing.is(ApiKey::Vote) {
             self.voters.extend([sender, passing.server]);
         }
+        if let Some(position) = position(part) {
+            self.check_last_epoch(findings, passing, (position.0, seen.clone()));
+            self.check_epoch_start(findings, passing, position, &seen);
+        }
         // A pre-vote may name the epoch that its sender would campaign in.
         if passing.message.common.is(Field::PreVote) {
             return;
@@ -114,6 +129,12 @@ impl Quorum {
         findings.check_order("kraft/epoch/7", &mut link.epoch, now.clone(), what);
         self.show_epoch(findings, passing, now);
         if passing.is(ApiKey::Vote) {
+            if let (Some(known), Some(end)) = (self.epochs.get(epoch), part.number(Field::Offset)) {
+                let lowest = known.log_ends.entry(sender).or_insert_with(|| (end, seen.clone()));
+                if end < lowest.0 {
+                    *lowest = (end, seen.clone());
+                }
+            }
             self.vote(findings, passing, epoch, (sender, seen));
         } else if !passing.is(ApiKey::Fetch) {
             self.leader(findings, epoch, (sender, seen));
@@ -153,6 +174,51 @@ impl Quorum {
             {
                 self.high_watermark(findings, link, sender, epoch, (offset, seen));
             }
+        }
+    }
+
+    fn raise_last_epoch(&mut self, node: i32, now: LastEpoch) {
+        if let Some(last) = self.last_epochs.get_mut(&node).filter(|last| last.0 < now.0) {
+            *last = now;
+        }
+    }
+
+    /// A request names the last epoch of its sender's log. The first is believed, since the log may be older than the proxies.
+    fn check_last_epoch(&mut self, findings: &mut Findings, passing: &Passing<'_>, now: LastEpoch) {
+        let node = passing.dialler;
+        let (possible, shown) = self.last_epochs.entry(node).or_insert_with(|| now.clone());
+        if passing.is(ApiKey::Vote) && !findings.is_uncounted {
+            findings.check("kraft/vote/8", now.0 <= *possible, || {
+                let what = format!(
+                    "n{node} asks for a vote with a log that ends in epoch {}, and has neither led nor fetched in an epoch after {possible}",
+                    now.0
+                );
+                (what, vec![shown.clone(), now.1.clone()])
+            });
+        }
+        self.raise_last_epoch(node, now);
+    }
+
+    /// A log that ends in an epoch is longer than the one that its leader was elected with. Only that leader may name it without a record.
+    fn check_epoch_start(
+        &self,
+        findings: &mut Findings,
+        passing: &Passing<'_>,
+        claim: Position,
+        seen: &Seen,
+    ) {
+        let (node, (epoch, end)) = (passing.dialler, claim);
+        let known = self.epochs.known.get(&epoch).filter(|_| self.epochs.is_remembered(epoch));
+        if let Some(known) = known.filter(|_| passing.is(ApiKey::Vote))
+            && let Some((leader, _)) = known.leader.as_ref().filter(|(leader, _)| *leader != node)
+            && let Some((start, campaign)) = known.log_ends.get(leader)
+        {
+            findings.check("kraft/vote/8", end > *start, || {
+                let what = format!(
+                    "n{node} asks for a vote with a log that ends at offset {end} of epoch {epoch}, which n{leader} began at offset {start}"
+                );
+                (what, vec![campaign.clone(), seen.clone()])
+            });
         }
     }
 

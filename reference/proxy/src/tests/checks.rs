@@ -108,6 +108,32 @@ fn vote_for_a_shorter_log_is_a_violation_unless_the_voter_has_truncated() {
 }
 
 #[test]
+fn candidate_claims_only_an_epoch_that_it_has_led_or_fetched_in() {
+    let proxies = Proxies::new();
+    // Its first claim is believed. Then it may lead epoch 4.
+    proxies.grant(1, 2, 4, (3, 9), false);
+    proxies.grant(1, 2, 5, (4, 10), true);
+    // The leader of epoch 6 may have sent it a snapshot.
+    proxies.connect(3).fetch(Uuid::METADATA, 2, 6, 10, -1);
+    proxies.grant(1, 2, 7, (6, 20), true);
+    proxies.violate(&[]);
+    proxies.grant(1, 2, 8, (7, 20), false);
+    proxies.violate(&["kraft/vote/8"]);
+}
+
+#[test]
+fn log_that_ends_in_an_epoch_is_longer_than_that_of_its_candidate() {
+    let proxies = Proxies::new();
+    proxies.grant(1, 3, 2, (1, 10), false);
+    proxies.connect(3).fetch(Uuid::METADATA, 2, 2, 10, 0);
+    proxies.grant(1, 2, 3, (2, 11), true);
+    proxies.grant(1, 3, 3, (2, 10), true);
+    proxies.violate(&[]);
+    proxies.grant(1, 2, 3, (2, 10), true);
+    proxies.violate(&["kraft/vote/8"]);
+}
+
+#[test]
 fn quorum_has_one_leader_in_an_epoch_and_it_has_a_majority() {
     let proxies = Proxies::new();
     proxies.grant(1, 3, 2, (0, 0), false);
