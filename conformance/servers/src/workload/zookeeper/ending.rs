@@ -5,6 +5,8 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
+use highwater_proxy::Rule;
+use tokio::time::sleep;
 
 use super::requests::{on, sync, with_stat};
 use super::session::Reply;
@@ -17,6 +19,9 @@ const BATCH: usize = 64;
 /// Far more znodes than the workload makes.
 const ZNODES_MAX: usize = 50_000;
 
+/// How long the leader gets to propose writes before it hears that they are acknowledged.
+const HELD: Duration = Duration::from_millis(300);
+
 const EXPIRES: Requirement = (
     "coordination/session/4",
     "that a silent session expires in an ensemble without faults, and its ephemeral znodes with it",
@@ -24,6 +29,10 @@ const EXPIRES: Requirement = (
 
 /// A znode, and the session that owns it.
 type Znode = (String, i64);
+
+fn held_acks() -> Rule {
+    "hold all ACK".parse().expect("the rule is valid")
+}
 
 fn owner(reply: &Reply) -> Option<i64> {
     reply.op.call()?.stat.as_ref()?.ephemeral_owner
@@ -100,6 +109,31 @@ impl ZooKeeper {
         Ok(())
     }
 
+    /// Lets megabytes of writes commit at once. Each server must then have them, although no later write follows.
+    async fn commit_at_once(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let Some(leader) = self.leaders().into_values().next() else { return Ok(()) };
+        let mut path = String::new();
+        let messages = nemesis.messages();
+        let write = async || {
+            let writes;
+            (path, writes) = self.requests.large_updates();
+            // Opening a session is a write too.
+            self.session.call_on(leader, vec![sync()]).await?;
+            let rule = messages.as_ref().map(|messages| (messages, messages.add(held_acks())));
+            let release = async {
+                sleep(HELD).await;
+                rule.map(|(messages, rule)| messages.remove(rule))
+            };
+            tokio::join!(self.session.call_on(leader, writes), release).0
+        };
+        nemesis.until("megabytes of writes", write).await?;
+        for node in nemesis.others(leader).into_iter().rev() {
+            let read = async || self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
+            nemesis.until(&format!("n{node} to serve the last writes"), read).await?;
+        }
+        Ok(())
+    }
+
     /// Keeps writing until no server has an ephemeral znode of another session.
     async fn await_expiry(&mut self, nemesis: &mut Nemesis<'_, Op>, znodes: Vec<Znode>) -> Result<(), Stop> {
         let own = self.session.id();
@@ -154,6 +188,7 @@ impl ZooKeeper {
         self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
             self.fill_buffers(nemesis).await?;
+            self.commit_at_once(nemesis).await?;
         }
 
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.

@@ -402,6 +402,14 @@ impl Requests {
         (0..20).map(write).collect()
     }
 
+    /// Megabytes of writes to one znode that succeed, and a small one. Also returns its path.
+    pub(super) fn large_updates(&mut self) -> (String, Vec<Op>) {
+        let path = self.hot();
+        let sizes = [Some(LARGE_BYTES); 14].into_iter().chain([None]);
+        let writes = sizes.map(|size| Op::SetData(Call { size, ..self.write(path.clone()) })).collect();
+        (path, writes)
+    }
+
     /// The next read of a sweep through the znodes that are seldom written.
     pub(super) fn sweep(&mut self) -> Op {
         self.swept += 1;
