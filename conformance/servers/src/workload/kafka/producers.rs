@@ -293,16 +293,17 @@ impl Session {
     }
 
     fn add_batches(&mut self, client: &mut Client) {
+        let limit = if client.shared.support().remembers_five_batches { IN_FLIGHT_MAX } else { 1 };
         let count = if self.is_known {
             client.rng.choice([1, 1, 1, 2, 3, IN_FLIGHT_MAX]).unwrap_or(1)
         } else {
             usize::from(self.window.is_empty())
         };
         for _ in 0..count {
-            if self.window.len() == IN_FLIGHT_MAX && !self.window[0].1 {
+            if self.window.len() == limit && !self.window[0].1 {
                 return;
             }
-            self.window.drain(..(self.window.len() + 1).saturating_sub(IN_FLIGHT_MAX));
+            self.window.drain(..(self.window.len() + 1).saturating_sub(limit));
             let batch =
                 Batch { producer: Some(self.producer.clone()), ..Batch::draw(client, &self.partition, None) };
             self.producer.sequence = self.sequence_after(batch.records.len() as i32);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
 use highwater_wire::messages::{
-    AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, TxnOffsetCommitRequest,
+    AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, ProduceRequest,
+    TxnOffsetCommitRequest,
 };
 use highwater_wire::{ErrorCode, Uuid};
 
@@ -18,6 +19,9 @@ use crate::workload::{Nemesis, Stop};
 /// The first version of AddPartitionsToTxn that verifies (KIP-890), and of TxnOffsetCommit that names a member (KIP-447).
 const WITH_VERIFICATION: i16 = 4;
 const WITH_MEMBERS: i16 = 3;
+
+/// The first version of Produce in Kafka 1.0. Before that, a leader remembers only a producer's last batch (KAFKA-5494).
+const WITH_FIVE_BATCHES: i16 = 4;
 
 /// How long brokers get to name a transaction coordinator. With Kafka's defaults, fewer than three never do.
 const WAIT: Duration = Duration::from_secs(8);
@@ -33,6 +37,8 @@ pub(super) struct Support {
     pub(super) consumer_protocol: bool,
     /// Whether KIP-966 is switched on.
     pub(super) eligible_leaders: bool,
+    /// Whether an idempotent producer may have five batches in flight.
+    pub(super) remembers_five_batches: bool,
 }
 
 /// Notes what the workload must leave out.
@@ -65,6 +71,11 @@ pub(super) async fn find(
         Err(failure) if failure.is_unsupported() => client.leave_out("KIP-848 groups", &failure),
         _ => support.consumer_protocol = true,
     }
+    let node = client.any_node();
+    let version =
+        async || client.version::<ProduceRequest>(node, i16::MAX).await.map_err(|it| it.to_string());
+    support.remembers_five_batches =
+        nemesis.until("the brokers' API versions", version).await? >= WITH_FIVE_BATCHES;
     Ok(support)
 }
 
@@ -90,7 +101,7 @@ async fn advertised(client: &mut Client) -> Result<Support, Failure> {
             client.version::<TxnOffsetCommitRequest>(node, i16::MAX).await,
             WITH_MEMBERS,
         )?,
-        consumer_protocol: false,
+        ..Support::default()
     })
 }
 
