@@ -125,6 +125,8 @@ struct Context<T> {
     has_wipes: bool,
     /// Whether nodes are killed during the scripts, where they could also be stopped cleanly or left running.
     has_crashes: bool,
+    /// Whether the round ends with changes of the voters.
+    has_voter_changes: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.
     slowdown: u32,
 }
@@ -132,6 +134,11 @@ struct Context<T> {
 impl<T> Context<T> {
     fn nodes(&self) -> Vec<Node> {
         self.addresses.keys().copied().collect()
+    }
+
+    /// Whether the scripts' restart stops the nodes in turn, rather than kill them together.
+    fn restarts_cleanly(&self) -> bool {
+        !self.has_crashes && self.addresses.len() <= 3
     }
 
     /// Draws the time between two requests, which at full speed is up to this many milliseconds.
@@ -153,6 +160,9 @@ trait Workload: Sized {
 
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
     const MESSAGE_FAULTS: &[(&str, schedule::Cause)];
+
+    /// How many numbers [`Self::play_own_sequence`] takes.
+    const OWN_SEQUENCES: usize = 0;
 
     /// A rule that slows replication down, so that many writes are uncommitted at any time.
     const SLOW_REPLICATION: &str;
@@ -211,6 +221,16 @@ trait Workload: Sized {
 
     /// Plays faults that only this protocol has, before the drawn ones. Leaves none in effect.
     async fn inject_own_faults(&self, _: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    /// Plays a drawn sequence that only this protocol has, on three or more nodes with proxies. It may leave faults in effect.
+    async fn play_own_sequence(
+        &self,
+        _number: usize,
+        _: &mut Nemesis<'_, Self::Op>,
+        _: &mut Rng,
+    ) -> Result<(), Stop> {
         Ok(())
     }
 

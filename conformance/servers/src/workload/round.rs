@@ -136,6 +136,8 @@ pub(super) fn play<W: Workload>(
         is_shared: nodes.is_none(),
         has_wipes: size >= 3 && can.contains(&Capability::LostDisks) && rng.bool(),
         has_crashes: matches!(round.seed % 4, 0 | 3),
+        // These clusters take snapshots most often.
+        has_voter_changes: round.seed % 3 == 1,
         slowdown: round.slowdown,
     };
     let recorder = context.recorder.clone();

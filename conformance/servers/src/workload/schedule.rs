@@ -81,6 +81,8 @@ enum Sequence {
     LostDisk,
     /// Single messages are held, lost or repeated, and a node may fail at that moment.
     Messages,
+    /// See [`Workload::play_own_sequence`].
+    Own(usize),
 }
 
 /// Each sequence, the fewest nodes and the capabilities that it needs, and its weight.
@@ -134,8 +136,10 @@ pub(super) async fn run<W: Workload>(
     let possible = SEQUENCES
         .iter()
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
+    let has_own = size >= 3 && nemesis.has_proxies() && nemesis.can(Processes);
+    let own = (0..W::OWN_SEQUENCES).filter(|_| has_own).map(Sequence::Own);
     let possible: Vec<Sequence> =
-        possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).collect();
+        possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).chain(own).collect();
     let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng, turns }, Vec::new());
     workload.inject_own_faults(schedule.nemesis).await?;
     while Instant::now() < end {
@@ -563,6 +567,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.silence_follower(&role, leader, follower).await?
             }
             Sequence::Messages | Sequence::UnheardFollower => {}
+            Sequence::Own(number) => {
+                self.workload.play_own_sequence(number, self.nemesis, &mut self.rng).await?
+            }
         }
         Ok(())
     }

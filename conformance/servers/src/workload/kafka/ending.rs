@@ -20,7 +20,7 @@ use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
-    reassignments, retention, scripts, settling, strict_offsets, transactions,
+    reassignments, retention, scripts, settling, strict_offsets, transactions, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -83,7 +83,8 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.client.shared.context.recorder.close();
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;
     minority::run(&ending.kafka, ending.nemesis).await?;
-    scripts::run(&ending.kafka, ending.nemesis).await
+    scripts::run(&ending.kafka, ending.nemesis).await?;
+    voters::run(&ending.kafka, ending.nemesis).await
 }
 
 impl Ending<'_, '_> {

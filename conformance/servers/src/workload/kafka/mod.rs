@@ -9,6 +9,7 @@ mod commits;
 mod consumer_members;
 mod ending;
 mod hanging;
+mod isr_changes;
 mod lookups;
 mod members;
 mod minority;
@@ -29,6 +30,7 @@ mod transactions;
 mod transform;
 mod txn_producer;
 mod view;
+mod voters;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -290,6 +292,8 @@ impl Workload for Kafka {
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
+    const OWN_SEQUENCES: usize = 3;
+
     const SLOW_REPLICATION: &str = "delay 80ms all Fetch response to nodes";
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
     const UNHEARD_FOLLOWER: &str = "hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata";
@@ -419,6 +423,18 @@ impl Workload for Kafka {
     async fn inject_own_faults(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         quorum::skip_epoch(self, nemesis).await?;
         shutdown::run(self, nemesis).await
+    }
+
+    async fn play_own_sequence(
+        &self,
+        number: usize,
+        nemesis: &mut Nemesis<'_, Op>,
+        rng: &mut Rng,
+    ) -> Result<(), Stop> {
+        match number {
+            0 => isr_changes::pending_shrink(self, nemesis).await,
+            _ => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
+        }
     }
 
     fn begin_faults(&self) {

@@ -135,7 +135,7 @@ impl<W: Scripted> Stages<'_, '_, W> {
             context.statuses.leave_out("the restart during the scripts (nodes cannot be killed)".to_owned());
         }
         let restarts = self.nemesis.can(Capability::Processes) && self.is_awaited(Stage::Restarted);
-        let is_clean = !context.has_crashes && nodes.len() <= 3;
+        let is_clean = context.restarts_cleanly();
         if restarts && !is_clean {
             self.nemesis.kill(&nodes)?;
             self.nemesis.start(&lost.map(|lost| self.nemesis.others(lost)).unwrap_or_default())?;

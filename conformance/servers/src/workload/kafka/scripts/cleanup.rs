@@ -52,8 +52,7 @@ impl Script {
 
     /// Whether this node has had the time to write its checkpoints at each stop up to [`Stage::Restarted`].
     pub(super) fn stops_cleanly(&self, node: Node) -> bool {
-        let context = &self.client.shared.context;
-        !context.has_crashes && context.nodes().len() <= 3 && self.attempt.lost().ok() != Some(node)
+        self.client.shared.context.restarts_cleanly() && self.attempt.lost().ok() != Some(node)
     }
 
     /// Closes the active segment.

@@ -23,6 +23,9 @@ type State = (i32, Vec<i32>, Vec<i32>);
 /// A partition's index, with its replicas and those that are being added and removed.
 type Reassignment = (i32, Vec<i32>, Vec<i32>, Vec<i32>);
 
+/// Time for a controller to elect wrongly.
+const ELECTION_MS: u64 = 300;
+
 impl Script {
     /// Gives each broker a partition with this many replicas, of which it is the first, and with one record.
     pub(super) async fn create_ring(&mut self, replicas: usize, config: &[(&str, &str)]) -> Step {
@@ -265,6 +268,23 @@ pub(super) async fn crashed_replica(s: &mut Script) -> Step {
     let ([_, next, _], lost) = (s.await_loss().await?, s.attempt.lost()?);
     let leader = s.client.node_of(next);
     eventually!(s, "the leader and the eligible replicas", s.candidates().await?, (leader, vec![lost]));
+
+    // The last leader has crashed too. It is elected only once no eligible replica is left.
+    s.await_stage(Stage::StillLost).await?;
+    if !s.client.shared.context.restarts_cleanly() {
+        eventually!(
+            s,
+            "the leader and the eligible replicas after the leader's crash",
+            {
+                s.node = leader;
+                s.candidates().await?
+            },
+            (None, vec![lost])
+        );
+        sleep_ms(ELECTION_MS).await;
+        s.node = leader;
+        same("the leader while an eligible replica is down", s.candidates().await?.0, None)?;
+    }
 
     s.await_stage(Stage::Returned).await?;
     eventually!(

@@ -7,6 +7,7 @@ mod cluster;
 mod compacted_logs;
 mod connections;
 mod consumer_groups;
+mod features;
 mod fetches;
 mod followers;
 mod group_failover;
@@ -61,7 +62,8 @@ const CLEANUP: Requirement = (
     "that retention and compaction remove what the topic's settings say, and no more",
 );
 const TOPICS: Requirement = ("clients/responses/3", "that requests about topics get Kafka's responses");
-const GROUPS: Requirement = ("clients/responses/4", "that requests about groups get Kafka's responses");
+pub(super) const GROUPS: Requirement =
+    ("clients/responses/4", "that requests about groups get Kafka's responses");
 const TRANSACTIONS: Requirement =
     ("clients/responses/5", "that requests about transactions get Kafka's responses");
 const REPLICAS: Requirement =
@@ -89,6 +91,7 @@ impl Scripted for Kafka {
         TOPICS => setting_values::{list_settings, setting_bounds, shared_minimum};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
+        TOPICS => features::{features};
         TOPICS => several::{several_topics};
         TOPICS => cluster::{brokers, pages, cluster_default, overridden_limits};
         TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};

@@ -102,6 +102,8 @@ requests! {
         let part = it.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
         Some((any_error(it.error_code, [part.error_code].into_iter()), part))
     };
+    ApiVersionsRequest, Any, 4, m::ApiVersionsResponse, first!();
+    UpdateFeaturesRequest, Any, 2, (), |it| Some((any_error(it.error_code, it.results.iter().map(|one| one.error_code)), ()));
     DescribeClusterRequest, Any, 2, m::DescribeClusterResponse, first!();
     DescribeTopicPartitionsRequest, Any, 0, m::DescribeTopicPartitionsResponse, |it| Some((it.topics.first()?.error_code, it));
     DescribeLogDirsRequest, Any, 4, m::DescribeLogDirsResponse, first!();

@@ -161,7 +161,7 @@ pub(super) async fn late_verification(s: &mut Script) -> Step {
 /// A batch must not overtake one that failed its verification, and a late marker must not end the next transaction.
 pub(super) async fn first_writes(s: &mut Script) -> Step {
     let mut producer = Producer::new(s, false, LONG_MS).await?;
-    s.create_partitions(2).await?;
+    s.create_partitions(3).await?;
     let second = |of: &Producer| Producer { sequences: [(0, 1), (1, 1)].into(), ..of.clone() };
     let (unverified, gap) = (ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     for one in [second(&producer), producer.clone()] {
@@ -185,8 +185,13 @@ pub(super) async fn first_writes(s: &mut Script) -> Step {
     );
     s.partition.index = 1;
     same("the end of the partition that was not added", s.offset(LATEST).await?, 0)?;
+    // In this version a producer goes on with its sequence after a leader has forgotten it.
+    s.partition.index = 2;
+    producer.sequences.insert(2, 7);
+    producer.write(s, "c").await?;
     producer.end(s, true).await?;
 
+    s.partition.index = 1;
     let s = &mut s.other("second");
     let mut producer = Producer::newest(s).await?;
     let node = s.client.any_node();
