@@ -25,6 +25,9 @@ use crate::workload::scripts::{Stage, Step, eventually, same};
 /// The last version of OffsetCommit with a retention time.
 pub(super) const WITH_RETENTION: i16 = 4;
 
+/// The first version of OffsetFetch with topic ids.
+const FETCH_BY_ID: i16 = 10;
+
 impl Script {
     /// A commit from outside the group, with the leader epoch 0.
     pub(super) fn commit(&self, committed_offset: i64, metadata: &str) -> OffsetCommitRequest {
@@ -128,6 +131,12 @@ pub(super) async fn commits(s: &mut Script) -> Step {
         s.version = Some(version);
         let expected = (0, version.into(), if version < 6 { -1 } else { 0 }, "m".to_owned());
         same("the committed offset", s.ok("an offset", s.fetch_offset(false)).await?, vec![expected])?;
+    }
+    let node = s.client.any_node();
+    if s.client.version::<OffsetFetchRequest>(node, FETCH_BY_ID).await == Ok(FETCH_BY_ID) {
+        let all = s.whole("all offsets", s.fetch_all_offsets()).await?.groups;
+        let ids = all.iter().flat_map(|group| &group.topics).map(|topic| topic.topic_id);
+        same("the ids of a group's topics", ids.collect(), vec![s.partition.id])?;
     }
     s.gets("4,097 bytes of metadata", s.commit(1, &"m".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE)
         .await?;
