@@ -5,6 +5,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
+use tokio::time::Instant;
 
 use super::client::{Client, Failure};
 use super::commits::{commit, commit_at_coordinator, coordinator, fetch_offsets};
@@ -48,10 +49,12 @@ pub(super) async fn unconfirmed_expansion(
     };
 
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
+    let silenced = Instant::now();
     let has_left = async || view(partition).is_some_and(|view| !view.isr.contains(&follower));
     if !nemesis.wait_for(FAILOVER, has_left).await? {
         return Ok(());
     }
+    let lag_time = silenced.elapsed();
     nemesis.sleep(SHRINKING).await?;
     nemesis.release();
     nemesis.add_rule(&format!("hold all Fetch response to n{leader} topic=__cluster_metadata"))?;
@@ -70,7 +73,8 @@ pub(super) async fn unconfirmed_expansion(
     }
     nemesis.await_match(WRITES).await;
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
-    nemesis.sleep(WRITES).await?;
+    // For `replica.lag.time.max.ms` a leader also waits for a follower that it has not proposed.
+    nemesis.sleep(lag_time + WRITES).await?;
     nemesis.kill(&[leader])?;
     nemesis
         .wait_for(FAILOVER, async || view(partition).is_some_and(|view| view.leader != Some(leader)))
