@@ -74,12 +74,16 @@ def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[s
     # As in a shipped build, a mutant must do its damage rather than trip a check.
     for check in ("debug-assertions", "overflow-checks"):
         words += [f"--config=profile.{profile}.package.{name}.{check}=false" for name in PACKAGES]
+    # Type checking finds nearly all errors, and a pass takes a fraction of a build's time.
+    commands = [["check", *(word for subject in SERVERS for word in subject.selection())], words]
     while True:
         mutants = [one for one in proposed if one.name not in rejected]
-        note(f"building {len(mutants)} of {len(proposed)} mutants in {tree}")
+        note(f"cargo {commands[0][0]} with {len(mutants)} of {len(proposed)} mutants in {tree}")
         lines = write_switched(ROOT, tree, PACKAGES.values(), mutants, SERVERS[0].variable, len(proposed) + 1)
-        errors = work.rejected(tree, tree, lines, words, profile)
+        errors = work.rejected(tree, tree, lines, commands[0], profile)
         if not errors:
+            commands.pop(0)
+        if not commands:
             shutil.copy(work.folder / "target" / {"dev": "debug"}.get(profile, profile) / package, work.servers)
             return mutants
         for one in mutants:
