@@ -214,8 +214,9 @@ pub(super) fn leader_knows_the_producer(log: &Log<'_>) -> Checked {
                 });
                 let must_know =
                     batch.attempts.len() == 1 || later == 0 || is_same_leader && later < BATCHES_KNOWN;
-                // In Kafka 0.11 a marker takes the place of the last batch. No producer waits for such a retry.
-                let is_late = batch.acknowledged.is_some_and(|one| one.ended() < attempt.start)
+                // In Kafka 0.11, which tells no leader epochs, a marker takes the place of the last batch. No producer waits for such a retry.
+                let is_late = attempt.op.leader_epoch.is_none()
+                    && batch.acknowledged.is_some_and(|one| one.ended() < attempt.start)
                     && batch
                         .transaction
                         .is_some_and(|own| own.ends.iter().any(|end| end.start < attempt.ended()));

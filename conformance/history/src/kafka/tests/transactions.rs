@@ -24,6 +24,7 @@ pub(super) const ANOMALIES: &[(&str, &str)] = &[
     ("no_record_is_skipped", "WROTE; 3 n1 ok produce [c] offset=2; 4 n1 ok fetch-committed offset=0 next_offset=4"),
     ("compaction_keeps_the_latest_records", "COMPACTED; 1 n1 ok produce [k=a] offset=0; 2 n1 ok txn-produce [k=b] offset=1; 3 n1 ok abort-txn; 4 n1 ok fetch offset=0 next_offset=3"),
     ("leader_knows_the_producer", "1 n1 ok txn-produce [a] FIRST offset=0; 2 n1 ok txn-produce [b] SECOND offset=1; 3 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER txn-produce [b] SECOND; 4 n1 ok commit-txn"),
+    ("leader_knows_the_producer", "1 n1 ok txn-produce [a] FIRST offset=0; 2 n1 ok txn-produce [b] SECOND offset=1; 3 n1 ok commit-txn; 4 n1 failed:OUT_OF_ORDER_SEQUENCE_NUMBER txn-produce [b] SECOND leader_epoch=0"),
     ("zombies_are_fenced", "0 n1 ok init-transactions NEW; WROTE"),
     ("zombies_are_fenced", "WROTE; 3 n1 ok init-transactions NEW; 4 n1 ok txn-offset-commit offset=1"),
     ("zombies_are_fenced", "0 n1 ok init-transactions OLD; WROTE; 3 n1 ok init-transactions producer_id=8 producer_epoch=0; 4 n1 ok commit-txn"),
