@@ -13,6 +13,7 @@
 
 mod deadline;
 mod kafka;
+mod left_out;
 mod nemesis;
 mod recorder;
 mod round;
@@ -103,6 +104,9 @@ enum Stop {
     Inconclusive(String),
 }
 
+/// Whether a sequence of faults was played to its end, or why not.
+type Completed = Result<(), String>;
+
 /// What the clients of a round share. Clones share it too.
 #[derive(Debug, Clone)]
 struct Context<T> {
@@ -161,8 +165,8 @@ trait Workload: Sized {
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
     const MESSAGE_FAULTS: &[(&str, schedule::Cause)];
 
-    /// How many numbers [`Self::play_own_sequence`] takes.
-    const OWN_SEQUENCES: usize = 0;
+    /// The names that [`Self::play_own_sequence`] takes, each with its weight.
+    const OWN_SEQUENCES: &[(&str, usize)] = &[];
 
     /// A rule that slows replication down, so that many writes are uncommitted at any time.
     const SLOW_REPLICATION: &str;
@@ -227,11 +231,11 @@ trait Workload: Sized {
     /// Plays a drawn sequence that only this protocol has, on three or more nodes with proxies. It may leave faults in effect.
     async fn play_own_sequence(
         &self,
-        _number: usize,
+        _name: &str,
         _: &mut Nemesis<'_, Self::Op>,
         _: &mut Rng,
-    ) -> Result<(), Stop> {
-        Ok(())
+    ) -> Result<Completed, Stop> {
+        Ok(Ok(()))
     }
 
     /// Called before a sequence of faults. Starts a limited amount of work that they are to interrupt.

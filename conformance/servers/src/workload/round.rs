@@ -14,7 +14,7 @@ use highwater_net::simulation::Simulation;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-use super::scripts::LeftOut;
+use super::left_out::LeftOut;
 use super::servers::Servers;
 use super::{
     Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
@@ -65,7 +65,7 @@ pub(super) struct Played {
     /// What the proxies found.
     pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) notes: BTreeSet<String>,
-    pub(super) scripts: LeftOut,
+    pub(super) left_out: LeftOut,
     pub(super) warnings: Vec<Anomaly>,
 }
 
@@ -176,7 +176,7 @@ pub(super) fn play<W: Workload>(
         inconclusive,
         violations,
         notes: statuses.notes(),
-        scripts: statuses.scripts(),
+        left_out: statuses.left_out(),
         warnings: statuses.warnings(),
     })
 }

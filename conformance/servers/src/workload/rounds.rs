@@ -13,10 +13,10 @@ use highwater_conformance_history::{Anomaly, Findings, History};
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadReport, WorkloadRequest};
 
+use super::left_out::LeftOut;
 use super::recorder::lock;
 use super::round::{self, Played, Round};
-use super::scripts::LeftOut;
-use super::{Clusters, Workload};
+use super::{Clusters, Workload, scripts};
 
 /// How long faults are injected by default.
 const TIME: Duration = Duration::from_secs(80);
@@ -37,7 +37,7 @@ struct Judged {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
-    scripts: LeftOut,
+    left_out: LeftOut,
     warnings: BTreeMap<&'static str, String>,
 }
 
@@ -49,7 +49,7 @@ struct Totals {
     operations: usize,
     faults: usize,
     notes: BTreeSet<String>,
-    scripts: LeftOut,
+    left_out: LeftOut,
     /// One for each clause, and for each kind of cycle.
     warnings: BTreeMap<&'static str, String>,
     /// Why a cluster did not start.
@@ -137,8 +137,8 @@ pub(super) fn run<W: Workload>(
 
 impl Totals {
     fn add(&mut self, number: u64, judged: Judged) {
-        let Judged { report, nodes, operations, faults, notes, scripts, warnings } = judged;
-        self.scripts.merge(scripts);
+        let Judged { report, nodes, operations, faults, notes, left_out, warnings } = judged;
+        self.left_out.merge(left_out);
         self.sizes.push((number, nodes));
         self.operations += operations;
         self.faults += faults;
@@ -167,8 +167,8 @@ impl Totals {
         self.report.title =
             format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
         self.report.notes.extend(self.warnings.into_values());
-        self.report.notes.extend(self.notes);
-        self.report.notes.extend(self.scripts.notes());
+        self.report.notes.extend(scripts::fold_notes(self.notes));
+        self.report.notes.extend(self.left_out.notes());
         Ok(self.report)
     }
 }
@@ -190,7 +190,7 @@ impl Judge<'_> {
             operations: played.history.len() - played.faults,
             faults: played.faults,
             notes: played.notes,
-            scripts: played.scripts,
+            left_out: played.left_out,
             warnings: findings
                 .warnings
                 .iter()

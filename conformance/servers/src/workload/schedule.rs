@@ -82,7 +82,7 @@ enum Sequence {
     /// Single messages are held, lost or repeated, and a node may fail at that moment.
     Messages,
     /// See [`Workload::play_own_sequence`].
-    Own(usize),
+    Own(&'static str),
 }
 
 /// Each sequence, the fewest nodes and the capabilities that it needs, and its weight.
@@ -137,9 +137,10 @@ pub(super) async fn run<W: Workload>(
         .iter()
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
     let has_own = size >= 3 && nemesis.has_proxies() && nemesis.can(Processes);
-    let own = (0..W::OWN_SEQUENCES).filter(|_| has_own).map(Sequence::Own);
-    let possible: Vec<Sequence> =
-        possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).chain(own).collect();
+    let own =
+        W::OWN_SEQUENCES.iter().filter(|_| has_own).map(|&(name, weight)| (Sequence::Own(name), weight));
+    let possible = possible.map(|&(sequence, _, _, weight)| (sequence, weight)).chain(own);
+    let possible: Vec<Sequence> = possible.flat_map(|(sequence, weight)| vec![sequence; weight]).collect();
     let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng, turns }, Vec::new());
     workload.inject_own_faults(schedule.nemesis).await?;
     while Instant::now() < end {
@@ -544,7 +545,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
             // A clean shutdown waits for the quorum.
             Sequence::CleanRestart => {
                 self.await_health().await?;
-                self.nemesis.stop(leader).await?;
+                let has_exited = self.nemesis.stop(leader).await?;
+                let reason = format!("n{leader} did not exit on its stop signal, and was killed");
+                self.statuses.record_sequence("clean-restart", (!has_exited).then_some(reason));
                 self.wait(1000).await?;
             }
             // The node's promises are gone with its disk, so nothing else may fail until it has caught up.
@@ -567,8 +570,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.silence_follower(&role, leader, follower).await?
             }
             Sequence::Messages | Sequence::UnheardFollower => {}
-            Sequence::Own(number) => {
-                self.workload.play_own_sequence(number, self.nemesis, &mut self.rng).await?
+            Sequence::Own(name) => {
+                let completed = self.workload.play_own_sequence(name, self.nemesis, &mut self.rng).await?;
+                self.statuses.record_sequence(name, completed.err());
             }
         }
         Ok(())

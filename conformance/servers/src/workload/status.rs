@@ -8,8 +8,8 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::Requirement;
+use super::left_out::{LeftOut, SCRIPT, SEQUENCE};
 use super::recorder::lock;
-use super::scripts::LeftOut;
 
 #[derive(Debug, Default)]
 struct Status {
@@ -23,7 +23,7 @@ struct Shared {
     /// The clients that have ever succeeded, also those that have ended.
     served: BTreeSet<String>,
     notes: BTreeSet<String>,
-    scripts: LeftOut,
+    left_out: LeftOut,
     warnings: Vec<Anomaly>,
     violated: Vec<(Requirement, String)>,
     panic: Option<String>,
@@ -89,11 +89,16 @@ impl Statuses {
 
     /// See [`LeftOut::record`].
     pub(super) fn record_script(&self, script: &str, reason: Option<String>) {
-        lock(&self.0).scripts.record(script, reason);
+        lock(&self.0).left_out.record(SCRIPT, script, reason);
     }
 
-    pub(super) fn scripts(&self) -> LeftOut {
-        lock(&self.0).scripts.clone()
+    /// The same for a sequence of faults.
+    pub(super) fn record_sequence(&self, sequence: &str, reason: Option<String>) {
+        lock(&self.0).left_out.record(SEQUENCE, sequence, reason);
+    }
+
+    pub(super) fn left_out(&self) -> LeftOut {
+        lock(&self.0).left_out.clone()
     }
 
     /// Adds a line to the report.

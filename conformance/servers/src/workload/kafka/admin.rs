@@ -9,9 +9,10 @@ use highwater_wire::messages::delete_topics::request::DeleteTopicState;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::elect_leaders::request::TopicPartitions;
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
+use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::{
     CreatePartitionsRequest, DeleteTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest, FetchRequest,
-    IncrementalAlterConfigsRequest, ProduceRequest,
+    IncrementalAlterConfigsRequest, ProduceRequest, UpdateFeaturesRequest,
 };
 use highwater_wire::{Str, Uuid};
 
@@ -39,6 +40,10 @@ const SETTING_FROM: u32 = 2_000_000;
 /// The types of a topic and a group in requests about settings.
 pub(super) const TOPIC: i8 = 2;
 pub(super) const GROUP: i8 = 32;
+
+/// The types of an update of a feature.
+pub(super) const UPGRADE: i8 = 1;
+pub(super) const SAFE_DOWNGRADE: i8 = 2;
 
 pub(super) const GROUP_SETTING: &str = "consumer.session.timeout.ms";
 
@@ -350,4 +355,14 @@ pub(super) async fn create_partitions(
     });
     record(pending, &result, |_, ()| {});
     result
+}
+
+pub(super) fn update_feature(feature: &str, level: i16, upgrade_type: i8) -> UpdateFeaturesRequest {
+    let update = FeatureUpdateKey {
+        feature: feature.into(),
+        max_version_level: level,
+        upgrade_type,
+        ..Default::default()
+    };
+    UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }
 }

@@ -20,7 +20,7 @@ use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
-    reassignments, retention, scripts, settling, strict_offsets, transactions, voters,
+    reassignments, retention, scripts, settling, strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -84,7 +84,15 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;
     minority::run(&ending.kafka, ending.nemesis).await?;
     scripts::run(&ending.kafka, ending.nemesis).await?;
-    voters::run(&ending.kafka, ending.nemesis).await
+    last_faults(&ending.kafka, ending.nemesis).await
+}
+
+/// A run has no time for both in one cluster.
+async fn last_faults(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    match kafka.shared.context.has_voter_changes {
+        true => voters::run(kafka, nemesis).await,
+        false => unregistration::run(kafka, nemesis).await,
+    }
 }
 
 impl Ending<'_, '_> {

@@ -14,7 +14,7 @@ use super::topics::Partition;
 use super::{EXPIRY_INTERVAL, Kafka};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::{FAILOVER, MATCH, rule_for};
-use crate::workload::{Nemesis, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Stop, Workload};
 
 /// How a leader may fail to learn that the controller has changed its ISR.
 const LOST_RESPONSES: [&str; 3] = ["drop", "error REQUEST_TIMED_OUT", "hold all"];
@@ -34,7 +34,7 @@ pub(super) async fn unconfirmed_expansion(
     kafka: &Kafka,
     nemesis: &mut Nemesis<'_, Op>,
     rng: &mut Rng,
-) -> Result<(), Stop> {
+) -> Result<Completed, Stop> {
     kafka.await_health(nemesis).await?;
     let view = |one: &Partition| lock(&kafka.shared.view).newest(&one.topic, one.index).cloned();
     // The controller's own messages may bypass the proxies.
@@ -45,14 +45,14 @@ pub(super) async fn unconfirmed_expansion(
         Some((one, view.leader?, *successor))
     });
     let Some((partition, leader, follower)) = rng.choice(candidates.collect::<Vec<_>>()) else {
-        return Ok(());
+        return Ok(Err("only the controller leads partitions with three replicas".to_owned()));
     };
 
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
     let silenced = Instant::now();
     let has_left = async || view(partition).is_some_and(|view| !view.isr.contains(&follower));
     if !nemesis.wait_for(FAILOVER, has_left).await? {
-        return Ok(());
+        return Ok(Err("a follower that was not heard stayed in the ISR".to_owned()));
     }
     let lag_time = silenced.elapsed();
     nemesis.sleep(SHRINKING).await?;
@@ -69,7 +69,7 @@ pub(super) async fn unconfirmed_expansion(
         lock(&kafka.shared.view).at(follower, partition).is_some_and(|view| view.isr.contains(&follower))
     };
     if !nemesis.wait_for(MATCH, has_joined).await? {
-        return Ok(());
+        return Ok(Err("the follower did not join the ISR in time".to_owned()));
     }
     nemesis.await_match(WRITES).await;
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
@@ -79,19 +79,21 @@ pub(super) async fn unconfirmed_expansion(
     nemesis
         .wait_for(FAILOVER, async || view(partition).is_some_and(|view| view.leader != Some(leader)))
         .await?;
-    Ok(())
+    Ok(Ok(()))
 }
 
 /// A leader can neither replicate nor shrink its ISRs, until the writes of its clients and coordinators have timed out. Then they are committed
 /// after all, and the leader restarts.
-pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     kafka.await_health(nemesis).await?;
     let mut client = kafka.client("late");
-    let Some((group, leader)) = group_beside_controller(&mut client).await else { return Ok(()) };
+    let Some((group, leader)) = group_beside_controller(&mut client).await else {
+        return Ok(Err("no coordinator was found beside the controller".to_owned()));
+    };
     let (late, other) = (&kafka.partitions[..1], &kafka.partitions[1..2]);
     // Without an offset the group could expire meanwhile.
-    if commit(&mut client, leader, &group, other).await.is_err() {
-        return Ok(());
+    if let Err(failure) = commit(&mut client, leader, &group, other).await {
+        return Ok(Err(format!("its first commit failed: {failure}")));
     }
     // Holding the request could hold up the broker's heartbeats too.
     nemesis.add_rule(&format!("error REQUEST_TIMED_OUT all AlterPartition request from n{leader}"))?;
@@ -101,8 +103,13 @@ pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>)
     // Before Kafka 4 a coordinator forgets a commit that has timed out, until it loads its log again. Only an unrelated feature tells of that release.
     let is_current =
         kafka.shared.support().version_2 && kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL);
-    if !is_current || !matches!(result, Err(Failure::Code(_))) {
-        return Ok(());
+    if !is_current {
+        return Ok(Err("its check of offsets needs Kafka 4 and the drawn settings".to_owned()));
+    }
+    if !matches!(result, Err(Failure::Code(_))) {
+        return Ok(
+            Err("the coordinator reported no timeout for a commit that was not replicated".to_owned()),
+        );
     }
 
     // A later commit of the group is behind that one in the log, so it settles its outcome.
@@ -127,7 +134,7 @@ pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>)
         );
         kafka.shared.context.statuses.violate(GROUPS, found);
     }
-    Ok(())
+    Ok(Ok(()))
 }
 
 /// A group that no other client uses, and its coordinator.

@@ -29,6 +29,7 @@ mod topics;
 mod transactions;
 mod transform;
 mod txn_producer;
+mod unregistration;
 mod view;
 mod voters;
 
@@ -46,7 +47,7 @@ use tokio::time::Instant;
 
 use super::recorder::lock;
 use super::schedule::{Cause, STALLED};
-use super::{Context, Nemesis, Stop, Workload};
+use super::{Completed, Context, Nemesis, Stop, Workload};
 use client::Client;
 use support::Support;
 use topics::{Partition, Policy};
@@ -69,6 +70,8 @@ const TRANSFORM_GROUP: usize = IDLE_GROUP + 3;
 
 /// How many groups without members commit offsets.
 const STANDALONE_GROUPS: usize = 3;
+
+const PENDING_SHRINK: &str = "pending-shrink";
 
 const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
@@ -292,7 +295,7 @@ impl Workload for Kafka {
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
-    const OWN_SEQUENCES: usize = 3;
+    const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), ("unconfirmed-expansion", 2)];
 
     const SLOW_REPLICATION: &str = "delay 80ms all Fetch response to nodes";
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
@@ -427,12 +430,12 @@ impl Workload for Kafka {
 
     async fn play_own_sequence(
         &self,
-        number: usize,
+        name: &str,
         nemesis: &mut Nemesis<'_, Op>,
         rng: &mut Rng,
-    ) -> Result<(), Stop> {
-        match number {
-            0 => isr_changes::pending_shrink(self, nemesis).await,
+    ) -> Result<Completed, Stop> {
+        match name {
+            PENDING_SHRINK => isr_changes::pending_shrink(self, nemesis).await,
             _ => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
         }
     }

@@ -23,6 +23,9 @@ const WITH_MEMBERS: i16 = 3;
 /// The first version of Produce in Kafka 1.0. Before that, a leader remembers only a producer's last batch (KAFKA-5494).
 const WITH_FIVE_BATCHES: i16 = 4;
 
+/// The version of Produce in Kafka 4.1.
+const CURRENT_PRODUCE: i16 = 13;
+
 /// How long brokers get to name a transaction coordinator. With Kafka's defaults, fewer than three never do.
 const WAIT: Duration = Duration::from_secs(8);
 
@@ -39,6 +42,8 @@ pub(super) struct Support {
     pub(super) eligible_leaders: bool,
     /// Whether an idempotent producer may have five batches in flight.
     pub(super) remembers_five_batches: bool,
+    /// Whether the brokers have the APIs of Kafka 4.1. Earlier releases differ in many error codes, and cannot upgrade `kraft.version`.
+    pub(super) is_current: bool,
 }
 
 /// Notes what the workload must leave out.
@@ -74,8 +79,9 @@ pub(super) async fn find(
     let node = client.any_node();
     let version =
         async || client.version::<ProduceRequest>(node, i16::MAX).await.map_err(|it| it.to_string());
-    support.remembers_five_batches =
-        nemesis.until("the brokers' API versions", version).await? >= WITH_FIVE_BATCHES;
+    let version = nemesis.until("the brokers' API versions", version).await?;
+    support.remembers_five_batches = version >= WITH_FIVE_BATCHES;
+    support.is_current = version >= CURRENT_PRODUCE;
     Ok(support)
 }
 

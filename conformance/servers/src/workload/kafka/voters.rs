@@ -11,20 +11,18 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_proxy::Messages;
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::response::PartitionData;
-use highwater_wire::messages::update_features::request::FeatureUpdateKey;
-use highwater_wire::messages::{
-    AddRaftVoterRequest, MetadataRequest, RemoveRaftVoterRequest, UpdateFeaturesRequest,
-};
+use highwater_wire::messages::{AddRaftVoterRequest, MetadataRequest, RemoveRaftVoterRequest};
 use highwater_wire::{Str, Uuid};
 use tokio::time::Instant;
 
 use super::Kafka;
+use super::admin::{UPGRADE, update_feature};
 use super::client::{Client, Failure, TIMEOUT, check};
+use super::scripts::TOPICS;
 use crate::features::Features;
 use crate::wire::describe_quorum;
-use crate::workload::schedule::FAILOVER;
 use crate::workload::scripts::sorted;
-use crate::workload::{FAILS_OVER, Nemesis, Requirement, Stop, Workload};
+use crate::workload::{Completed, FAILS_OVER, Nemesis, Requirement, Stop, Workload};
 
 const KNOWS_VOTERS: Requirement =
     ("kraft/voters/2", "that a node's voters are those of the last change, also one that it has missed");
@@ -35,9 +33,6 @@ const UNTIL_SNAPSHOT: Duration = Duration::from_secs(7);
 /// Time for a few elections, and for each attempt to describe the quorum meanwhile.
 const WITHOUT_MAJORITY: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(300);
-
-/// The `upgrade_type` of UpdateFeatures.
-const UPGRADE: i8 = 1;
 
 /// What AddRaftVoter needs of a controller.
 struct Voter {
@@ -54,15 +49,17 @@ struct Changes<'a, 'n> {
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    let has_faults = nemesis.can(Capability::Processes) && nemesis.can(Capability::Links);
-    if !kafka.shared.context.has_voter_changes || nemesis.voters() < 3 || !has_faults {
-        return Ok(());
-    }
-    kafka.await_health(nemesis).await?;
-    let mut changes = Changes { kafka, nemesis, client: kafka.client("voters") };
-    if let Err(failure) = changes.play().await? {
-        changes.client.leave_out("voter changes", &failure);
-    }
+    let completed = if nemesis.voters() < 3 {
+        Err("a cluster with three voters is needed".to_owned())
+    } else if !nemesis.can(Capability::Processes) || !nemesis.can(Capability::Links) {
+        Err("it needs kills and cuts".to_owned())
+    } else if !kafka.shared.support().is_current {
+        Err("it needs the APIs of Kafka 4.1".to_owned())
+    } else {
+        kafka.await_health(nemesis).await?;
+        Changes { kafka, nemesis, client: kafka.client("voters") }.play().await?
+    };
+    kafka.shared.context.statuses.record_sequence("voter-changes", completed.err());
     nemesis.repair()
 }
 
@@ -104,15 +101,13 @@ async fn upgrade(client: &mut Client) -> Result<(PartitionData, Vec<Voter>), Fai
     if voters.len() == quorum.current_voters.len() {
         return Ok((quorum, voters));
     }
-    let feature_updates = vec![FeatureUpdateKey {
-        feature: "kraft.version".into(),
-        max_version_level: 1,
-        upgrade_type: UPGRADE,
-        ..Default::default()
-    }];
-    let request = UpdateFeaturesRequest { feature_updates, ..Default::default() };
-    check(client.ask(node, request, i16::MAX, TIMEOUT).await?.error_code)?;
-    Err(Failure::missing("voters as brokers with directory ids"))
+    if quorum.current_voters.iter().any(|voter| client.node_of(voter.replica_id).is_none()) {
+        return Err(Failure::Unsupported("voters that are brokers too"));
+    }
+    check(
+        client.ask(node, update_feature("kraft.version", 1, UPGRADE), i16::MAX, TIMEOUT).await?.error_code,
+    )?;
+    Err(Failure::missing("voters' directory ids"))
 }
 
 async fn change(client: &mut Client, voter: &Voter, adds: bool) -> Result<(), Failure> {
@@ -136,19 +131,18 @@ async fn change(client: &mut Client, voter: &Voter, adds: bool) -> Result<(), Fa
 }
 
 impl Changes<'_, '_> {
-    /// The inner error says why the rest cannot be played.
-    async fn play(&mut self) -> Result<Result<(), Failure>, Stop> {
+    async fn play(&mut self) -> Result<Completed, Stop> {
         self.nemesis.messages().inspect(Messages::allow_voter_changes);
-        let mut upgraded = Err(Failure::missing("quorum"));
-        let is_decided = async || {
-            upgraded = upgrade(&mut self.client).await;
-            upgraded.as_ref().err().is_none_or(Failure::is_unsupported)
+        let is_decided = async || match upgrade(&mut self.client).await {
+            Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
+            upgraded => Ok(upgraded),
         };
-        self.nemesis.wait_for(FAILOVER, is_decided).await?;
-        let (first, mut voters) = match upgraded {
-            Ok((quorum, voters)) if voters.len() >= 3 => (quorum, voters),
-            other => return Ok(other.and(Err(Failure::missing("three voters")))),
-        };
+        let (first, mut voters) =
+            match self.nemesis.require(TOPICS, "the upgrade to kraft.version 1", is_decided).await? {
+                Ok((quorum, voters)) if voters.len() >= 3 => (quorum, voters),
+                Ok(_) => return Ok(Err("the quorum has fewer than three voters".to_owned())),
+                Err(failure) => return Ok(Err(failure.to_string())),
+            };
         voters.sort_by_key(|voter| voter.id != first.leader_id);
         let (all, removed) = (voter_ids(&first), voters.remove(voters.len() - 1));
         self.await_caught_up(&removed).await?;
@@ -158,7 +152,7 @@ impl Changes<'_, '_> {
         let rest: Vec<i32> = all.iter().copied().filter(|id| *id != removed.id).collect();
         let quorum = self.change(&removed, &rest).await?;
         if quorum.leader_epoch != first.leader_epoch {
-            return Ok(Err(Failure::Unsent("an unplanned election came between".to_owned())));
+            return Ok(Err("an unplanned election came between".to_owned()));
         }
         let began = Instant::now();
         while began.elapsed() < UNTIL_SNAPSHOT {

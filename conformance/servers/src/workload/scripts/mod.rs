@@ -7,7 +7,6 @@
 //! failure that repeats is a violation, unless it is [damaged data](Attempt::same_data).
 
 mod attempt;
-mod left_out;
 mod stages;
 
 use std::pin::Pin;
@@ -17,12 +16,15 @@ use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
 pub(super) use attempt::{Attempt, End, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
-pub(super) use left_out::LeftOut;
 
 /// A violation takes the same wrong response this often, or this many waits in vain.
 const WRONG_RESPONSES: usize = 3;
 const WAITS_IN_VAIN: usize = 2;
 const ATTEMPTS_MAX: usize = 6;
+
+/// How the note about a failure that did not repeat begins, and how many of those a report shows.
+const PASSED_LATER: &str = "passed at the next attempt: ";
+const SHOWN_MAX: usize = 3;
 
 pub(super) type Body<S> = for<'a> fn(&'a mut S) -> Pin<Box<dyn Future<Output = Step> + Send + 'a>>;
 
@@ -99,7 +101,7 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             let found = match progress.end {
                 Some(Ok(())) => {
                     statuses.record_script(&script.name, None);
-                    script.last.inspect(|last| statuses.note(format!("passed at the next attempt: {last}")));
+                    script.last.inspect(|last| statuses.note(format!("{PASSED_LATER}{last}")));
                     continue;
                 }
                 Some(Err(End::Unsupported(why))) => {
@@ -146,4 +148,31 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
     }
     let last = all.pop().and_then(|script| script.last).unwrap_or_default();
     Err(Stop::Inconclusive(format!("a script never ran undisturbed: {last}")))
+}
+
+/// On a busy machine dozens of scripts need a second attempt. Only the first few keep their lines.
+pub(super) fn fold_notes(notes: impl IntoIterator<Item = String>) -> Vec<String> {
+    let (mut retried, mut notes): (Vec<_>, Vec<_>) =
+        notes.into_iter().partition(|note| note.starts_with(PASSED_LATER));
+    if retried.len() > SHOWN_MAX + 1 {
+        let count = retried.split_off(SHOWN_MAX).len();
+        retried.push(format!("{PASSED_LATER}{count} more"));
+    }
+    notes.extend(retried);
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_second_attempts_share_a_line() {
+        let retried = |which: &str| format!("{PASSED_LATER}{which}");
+        let mut notes = ["a", "b", "c", "d"].map(retried).to_vec();
+        assert_eq!(fold_notes(notes.clone()), notes);
+        notes.extend([retried("e"), "warning".to_owned()]);
+        let expected = ["warning".to_owned()].into_iter().chain(["a", "b", "c", "2 more"].map(retried));
+        assert_eq!(fold_notes(notes), Vec::from_iter(expected));
+    }
 }

@@ -1,30 +1,16 @@
 //! A script about ApiVersions and the cluster's features (KIP-511, KIP-584). It changes none, since the other scripts rely on them.
 
-use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use highwater_wire::{ErrorCode, Str};
 
 use super::script::{Script, needs};
+use crate::workload::kafka::admin::{SAFE_DOWNGRADE, UPGRADE, update_feature};
 use crate::workload::scripts::{Stage, Step, same, sorted};
-
-/// The types of an update.
-const UPGRADE: i8 = 1;
-const SAFE_DOWNGRADE: i8 = 2;
 
 const FEATURE: &str = "transaction.version";
 
 fn software(name: &str, version: &str) -> ApiVersionsRequest {
     ApiVersionsRequest { client_software_name: name.into(), client_software_version: version.into() }
-}
-
-fn update(feature: &str, level: i16, upgrade_type: i8) -> UpdateFeaturesRequest {
-    let update = FeatureUpdateKey {
-        feature: feature.into(),
-        max_version_level: level,
-        upgrade_type,
-        ..Default::default()
-    };
-    UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }
 }
 
 async fn finalized(s: &mut Script) -> Step<Vec<(Str, i16)>> {
@@ -40,13 +26,13 @@ pub(super) async fn features(s: &mut Script) -> Step {
     }
     let before = finalized(s).await?;
     for (step, request) in [
-        ("an unknown feature", update("unknown.version", 1, UPGRADE)),
-        ("an unsupported level", update(FEATURE, 1000, UPGRADE)),
-        ("an upgrade to a lower level", update(FEATURE, 1, UPGRADE)),
+        ("an unknown feature", update_feature("unknown.version", 1, UPGRADE)),
+        ("an unsupported level", update_feature(FEATURE, 1000, UPGRADE)),
+        ("an upgrade to a lower level", update_feature(FEATURE, 1, UPGRADE)),
     ] {
         s.gets(step, request, ErrorCode::INVALID_UPDATE_VERSION).await?;
     }
-    let request = UpdateFeaturesRequest { validate_only: true, ..update(FEATURE, 1, SAFE_DOWNGRADE) };
+    let request = UpdateFeaturesRequest { validate_only: true, ..update_feature(FEATURE, 1, SAFE_DOWNGRADE) };
     s.ok("a downgrade that is only validated", request).await?;
     for stage in [Stage::Rejoined, Stage::Restarted] {
         s.await_stage(stage).await?;

@@ -44,7 +44,6 @@ mod transactions;
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
-use highwater_wire::messages::ProduceRequest;
 
 use super::Kafka;
 use super::client::Failure;
@@ -53,15 +52,13 @@ use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 use script::Script;
 
-/// The version of Produce in Kafka 4.1. Earlier releases differ in many error codes.
-const CURRENT_PRODUCE: i16 = 13;
-
 const RECORDS: Requirement = ("clients/responses/1", "that writes, reads and lookups get Kafka's responses");
 const CLEANUP: Requirement = (
     "clients/responses/2",
     "that retention and compaction remove what the topic's settings say, and no more",
 );
-const TOPICS: Requirement = ("clients/responses/3", "that requests about topics get Kafka's responses");
+pub(super) const TOPICS: Requirement =
+    ("clients/responses/3", "that requests about topics get Kafka's responses");
 pub(super) const GROUPS: Requirement =
     ("clients/responses/4", "that requests about groups get Kafka's responses");
 const TRANSACTIONS: Requirement =
@@ -146,13 +143,8 @@ impl Scripted for Kafka {
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    let mut client = kafka.client("script");
-    let node = client.any_node();
-    let version = async || {
-        client.version::<ProduceRequest>(node, i16::MAX).await.map_err(|failure| failure.to_string())
-    };
-    if nemesis.until("the brokers' API versions", version).await? < CURRENT_PRODUCE {
-        client.leave_out("scripts", &Failure::Unsupported("Produce v13"));
+    if !kafka.shared.support().is_current {
+        kafka.client("script").leave_out("scripts", &Failure::Unsupported("Produce v13"));
         return Ok(());
     }
     scripts::run(kafka, nemesis).await
