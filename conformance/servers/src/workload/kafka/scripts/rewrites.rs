@@ -4,14 +4,21 @@ use highwater_conformance_history::kafka::MAX_TIMESTAMP;
 use highwater_core::batch::{self, BatchBuilder, Codec};
 use highwater_wire::ErrorCode;
 
-use super::records::{batch_from, batch_of, compressed, decode};
+use super::records::{FILLER, batch_from, batch_of, compressed, decode};
 use super::script::{HOUR_MS, Script};
+use super::topics::SET;
+use super::transactions::Producer;
 use crate::client::now;
+use crate::records::{self, Decoded};
 use crate::workload::kafka::read_committed::whole_batches;
-use crate::workload::scripts::{Stage, Step, same};
+use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// Where a batch of [`batch_from`] has its first record's offset delta.
 const OFFSET_DELTA: usize = batch::HEADER_SIZE + 4;
+
+/// The last bytes of a header's last offset delta, and of its number of records.
+const LAST_OFFSET_DELTA: usize = 26;
+const COUNT: usize = batch::HEADER_SIZE - 1;
 
 /// A batch keeps its producer and its timestamps in the topic's codec, and with corrected offsets.
 pub(super) async fn recompression(s: &mut Script) -> Step {
@@ -47,6 +54,9 @@ pub(super) async fn append_time(s: &mut Script) -> Step {
         .await?;
     let producer = BatchBuilder::default().producer(s.producer_id().await?, 0, 0);
     let request = s.produce(batch_from(producer, "k", &[1, now() + 99 * HOUR_MS]));
+    let mut stamped = batch_of("k", &[now()]);
+    batch::stamp(&mut stamped, now());
+    s.gets("a batch that claims an append time", s.produce(stamped), ErrorCode::INVALID_TIMESTAMP).await?;
     let time = s.ok("timestamps beyond the limits", request.clone()).await?.log_append_time_ms;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
@@ -57,4 +67,118 @@ pub(super) async fn append_time(s: &mut Script) -> Step {
         same("the offset after the append time", s.offset(time + 1).await?, -1)?;
     }
     Ok(())
+}
+
+/// Kafka 4.3.1 corrects the offsets only if the topic has another codec.
+fn misnumbered(mut bytes: Vec<u8>, codec: Codec) -> Vec<u8> {
+    bytes[OFFSET_DELTA] = 10;
+    batch::seal(&mut bytes);
+    compressed(bytes, codec)
+}
+
+/// Each record's offset from `base`, its timestamp, and its key, value and first header.
+fn contents(bytes: &[u8], base: i64) -> Result<Vec<String>, String> {
+    let mut all = Vec::new();
+    records::decode(bytes, &mut |it: Decoded<'_>| {
+        all.push(format!("{:?}", (it.offset.wrapping_sub(base), it.time, it.key, it.header, it.value)));
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+/// A transaction's batches keep their records, and stay in the transaction, in each codec that the topic is set to.
+pub(super) async fn topic_codecs(s: &mut Script) -> Step {
+    let (mut producer, time) = (Producer::newest(s).await?, now());
+    s.create_partitions(1).await?;
+    let mut sequence = 0;
+    for (name, codec, sent) in [
+        ("uncompressed", Codec::None, Codec::Gzip),
+        ("gzip", Codec::Gzip, Codec::Snappy),
+        ("snappy", Codec::Snappy, Codec::Lz4),
+        ("lz4", Codec::Lz4, Codec::Zstd),
+        ("zstd", Codec::Zstd, Codec::Gzip),
+    ] {
+        s.ok("a codec", s.alter(SET, "compression.type", name)).await?;
+        eventually!(
+            s,
+            "the stored codec",
+            {
+                let filler = s.produce(compressed(batch_of(FILLER, &[time]), sent));
+                let offset = s.ok("a filler", filler).await?.base_offset;
+                whole_batches(&s.read("a filler", s.fetch(offset)).await?)
+                    .next()
+                    .map(|it| it.header().codec())
+            },
+            Some(codec)
+        );
+        for is_misnumbered in [false, true] {
+            let mut plain =
+                BatchBuilder::default().producer(producer.id, producer.epoch, sequence).transactional();
+            plain.record_with_headers(time + 1, Some(b"k"), Some(&[b'v'; 100]), &[("h", Some(b"first"))]);
+            plain.record_with_headers(time + 2, Some(b"tombstone"), None, &[("h", Some(b"")), ("h", None)]);
+            plain.record(time, None, Some(b""));
+            let mut plain = plain.build();
+            let expected = contents(&plain, 0);
+            batch::set_max_timestamp(&mut plain, -1);
+            let bytes = if is_misnumbered { misnumbered(plain, sent) } else { compressed(plain, sent) };
+            let request = producer.write_of(s, bytes);
+            let offset = s.ok("a batch in another codec", request).await?.base_offset;
+            let data = s.read("a batch", s.fetch(offset)).await?;
+            same(
+                "the stored records",
+                contents(data.records.as_deref().unwrap_or_default(), offset),
+                expected,
+            )?;
+            let stored = whole_batches(&data).next().map(|batch| {
+                let it = batch.header();
+                (it.codec(), it.is_transactional(), it.producer_id, it.base_sequence, it.max_timestamp)
+            });
+            same("the stored header", stored, Some((codec, true, producer.id, sequence, time + 2)))?;
+            sequence += 3;
+        }
+    }
+    producer.end(s, false).await?;
+    s.await_stable().await?;
+    same("the committed keys", s.keys(true).await?.as_str(), "")
+}
+
+/// Every record is checked, whatever the header says and however the batch is rewritten.
+pub(super) async fn checked_records(s: &mut Script) -> Step {
+    s.create(&[
+        ("cleanup.policy", "compact"),
+        ("compression.type", "uncompressed"),
+        ("message.timestamp.before.max.ms", "3600000"),
+    ])
+    .await?;
+    let (time, old) = (now(), now() - 2 * HOUR_MS);
+    let (valid, invalid, untimely) =
+        (batch_of("k", &[time; 2]), ErrorCode::INVALID_RECORD, ErrorCode::INVALID_TIMESTAMP);
+    let counted = |count: u8| {
+        let mut bytes = valid.clone();
+        (bytes[COUNT], bytes[LAST_OFFSET_DELTA]) = (count, count - 1);
+        batch::seal(&mut bytes);
+        bytes
+    };
+    let mut both = BatchBuilder::default();
+    both.record(time, None, None).record(old, Some(b"k"), None);
+    for (step, bytes, code) in [
+        ("more records than the header counts", counted(1), invalid),
+        ("fewer records than the header counts", counted(3), invalid),
+        ("a part of a batch", valid[..valid.len() - 1].to_vec(), invalid),
+        ("an early record without a key", batch_of("", &[old]), invalid),
+        ("a record without a key before an early one", both.build(), untimely),
+        ("a misnumbered record without a key", misnumbered(batch_of("", &[time; 2]), Codec::Lz4), invalid),
+        (
+            "an early record after a misnumbered one",
+            misnumbered(batch_of("k", &[time, old]), Codec::Lz4),
+            untimely,
+        ),
+    ] {
+        same("the offset of a refused batch", s.gets(step, s.produce(bytes), code).await?.base_offset, -1)?;
+    }
+    // A partial batch after a whole one is dropped, and a record without a timestamp is within any limit.
+    s.append(s.produce([&valid[..], &valid[..100]].concat()), 0).await?;
+    s.append(s.produce(batch_of("timeless", &[-1])), 2).await?;
+    let records = decode(&s.read("a batch", s.fetch(2)).await?, 2)?.0;
+    same("the stored timestamps", records.iter().map(|it| it.timestamp).collect(), vec![None])
 }

@@ -1,0 +1,72 @@
+//! A script about producers that only a snapshot remembers.
+
+use highwater_core::batch::BatchBuilder;
+use highwater_wire::ErrorCode;
+
+use super::records::batch_from;
+use super::script::Script;
+use crate::client::now;
+use crate::workload::scripts::{End, Stage, Step, same, sorted};
+
+/// A producer's id, epoch, last sequence, last timestamp, coordinator epoch and open transaction.
+type Known = (i64, i32, i32, i64, i32, i64);
+
+async fn producers(s: &mut Script) -> Step<Vec<Known>> {
+    let all = s.ok("a partition", s.describe_producers()).await?.active_producers;
+    Ok(sorted(all.into_iter().map(|it| {
+        let (id, epoch, start) = (it.producer_id, it.producer_epoch, it.current_txn_start_offset);
+        (id, epoch, it.last_sequence, it.last_timestamp, it.coordinator_epoch, start)
+    })))
+}
+
+/// Producers outlast their records and a clean stop, whether those were in a deleted segment or in the active one.
+/// After a crash, Kafka 4.3.1 may rebuild its snapshots from the records that are left.
+pub(super) async fn remembered_producers(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let (node, time) = (nodes[nodes.len() - 1], now());
+    s.create_segmented_on(Some(&[node]), &[]).await?;
+    let [early, marked, unwritten, late] =
+        [s.producer_id().await?, s.producer_id().await?, s.producer_id().await?, s.producer_id().await?];
+    let from = |id, epoch, sequence, count| {
+        batch_from(BatchBuilder::default().producer(id, epoch, sequence), "k", &vec![time; count])
+    };
+    // A producer, its epoch, the first sequence, size and offset of its batch, and its next sequence.
+    let batches = [(marked, 3, 0, 2, 0, 2), (early, 2, i32::MAX, 2, 2, 1), (late, 1, 4, 1, 10, 5)];
+    for (id, epoch, sequence, count, offset, _) in &batches[..2] {
+        s.append(s.produce(from(*id, *epoch, *sequence, *count)), *offset).await?;
+    }
+    for id in [marked, unwritten] {
+        s.ok("a marker", s.abort_marker((id, 3), 5)).await?;
+    }
+    s.roll().await?;
+
+    s.await_stage(Stage::StillLost).await?;
+    if !s.stops_cleanly(node) {
+        return Err(End::NotDrawn("nodes that stop cleanly"));
+    }
+    s.append(s.produce(from(late, 1, 4, 1)), 10).await?;
+    s.append(s.produce_one("k"), 11).await?;
+    let before = producers(s).await?;
+    same("the number of producers", before.len(), 4)?;
+    s.ok("the records of all producers", s.delete_records(11)).await?;
+    for stage in [Stage::StillLost, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        same("the producers without records", &producers(s).await?, &before)?;
+        for (id, epoch, sequence, count, offset, next) in batches {
+            let found =
+                s.ok("the retry of a deleted batch", s.produce(from(id, epoch, sequence, count))).await?;
+            same("its offset and the log start", (found.base_offset, found.log_start_offset), (offset, 11))?;
+            s.gets("a gap", s.produce(from(id, epoch, next + 1, 1)), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+                .await?;
+            s.gets("an older epoch", s.produce(from(id, epoch - 1, 0, 1)), ErrorCode::INVALID_PRODUCER_EPOCH)
+                .await?;
+        }
+        let (marker, gap) = (s.abort_marker((unwritten, 3), 4), s.produce(from(unwritten, 3, 1, 1)));
+        s.gets("an earlier coordinator", marker, ErrorCode::TRANSACTION_COORDINATOR_FENCED).await?;
+        s.gets("a gap after a marker", gap, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER).await?;
+    }
+    for ((id, epoch, .., next), offset) in batches.into_iter().zip(12..) {
+        s.append(s.produce(from(id, epoch, next, 1)), offset).await?;
+    }
+    Ok(())
+}
