@@ -337,15 +337,27 @@ pub(super) async fn dirty_ratio(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// `max.compaction.lag.ms` closes a segment that is far from full.
+/// `max.compaction.lag.ms` closes a segment that is far from full, at the next write or while it is idle. A young one stays open.
 pub(super) async fn overdue_segment(s: &mut Script) -> Step {
     s.needs_setting(RETENTION_INTERVAL)?;
     let nodes = s.client.shared.context.nodes();
-    s.create_replicas(&nodes[..1], &[COMPACT[0], COMPACT[1], ("max.compaction.lag.ms", HOUR)]).await?;
-    s.append(s.produce(batch_of("a", &[now() - 2 * HOUR_MS; 2])), 0).await?;
+    let config = [COMPACT[0], COMPACT[1], ("max.compaction.lag.ms", HOUR)];
+    let mut idle = s.other("idle");
+    let producer = BatchBuilder::default().producer(s.producer_id().await?, 0, 0);
+    let old = batch_from(producer, "a", &[now() - 2 * HOUR_MS; 2]);
+    for s in [&mut idle, &mut *s] {
+        s.create_replicas(&nodes[..1], &config).await?;
+        s.append(s.produce(old.clone()), 0).await?;
+    }
     s.append(s.produce_one("b"), 2).await?;
     eventually!(s, "the keys after the deadline", s.keys(false).await?, "a b".to_owned());
-    Ok(())
+    s.append(s.produce_one("b"), 3).await?;
+
+    tokio::try_join!(s.await_stage(Stage::Restarted), idle.await_stage(Stage::Restarted))?;
+    idle.append(idle.produce(old), 0).await?;
+    idle.append(idle.produce_one("b"), 2).await?;
+    eventually!(idle, "the keys of a log that was idle", idle.keys(false).await?, "a b".to_owned());
+    same("the keys of a segment that is not overdue", s.keys(false).await?.as_str(), "a b b")
 }
 
 /// A log with both policies is compacted from a start within a segment. A new replica then finds a producer's sequence in

@@ -31,7 +31,17 @@ pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
         )?;
         s.gets("a deleted offset", s.fetch(start - 1), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
     }
-    same("the log start after a write", s.ok("a record", s.produce_one("k")).await?.log_start_offset, 5)
+    same("the log start after a write", s.ok("a record", s.produce_one("k")).await?.log_start_offset, 5)?;
+    let later = now() + 100;
+    for (offset, codec) in [(7, Codec::None), (11, Codec::Lz4)] {
+        let time = later + 10 * offset;
+        for (offset, times) in [(offset, [time + 9, time]), (offset + 2, [time + 1, time + 7])] {
+            s.append(s.produce(compressed(batch_of("k", &times), codec)), offset).await?;
+        }
+        s.ok("a batch's newest record", s.delete_records(offset + 1)).await?;
+        same("a time that only the next batch still has", s.offset(time + 5).await?, offset + 3)?;
+    }
+    Ok(())
 }
 
 /// An aborted transaction and an open one lose their first segment. The rest of each stays hidden.

@@ -1,0 +1,120 @@
+//! Scripts about the indexes of segments: when they are full, and what they find after a restart or a compaction.
+
+use highwater_conformance_history::kafka::{EARLIEST, MAX_TIMESTAMP};
+use highwater_core::batch::{BatchBuilder, Codec};
+use highwater_wire::messages::FetchRequest;
+
+use super::cleanup::{COMPACT, SEGMENTS};
+use super::records::{batch_from, batch_of, compressed, decode};
+use super::script::{HOUR_MS, Script};
+use crate::client::now;
+use crate::workload::scripts::{Stage, Step, eventually, same};
+
+/// A record's offset and timestamp.
+pub(super) type Stamped = (i64, i64);
+
+/// Reads from every `step`th of a log's records, and looks up its time and the next millisecond.
+pub(super) async fn check_indexes(s: &mut Script, records: &[Stamped], step: usize) -> Step {
+    for &(offset, time) in records.iter().step_by(step) {
+        let data = s.read("one batch", FetchRequest { max_bytes: 1, ..s.fetch(offset) }).await?;
+        let first = decode(&data, offset)?.0.first().and_then(|it| it.offset.zip(it.timestamp));
+        same("the record at an offset", first, Some((offset, time)))?;
+        for time in [time, time + 1] {
+            let Some(expected) = records.iter().find(|it| it.1 >= time) else { continue };
+            let found = s.ok("a time", s.look_up(time, -1)).await?;
+            same("the first record since a time", (found.offset, found.timestamp), *expected)?;
+        }
+    }
+    Ok(())
+}
+
+/// `records` are all that the log has.
+async fn check_newest(s: &mut Script, records: &[Stamped]) -> Step {
+    let newest = records.iter().rev().max_by_key(|it| it.1).copied().unwrap_or_default();
+    let found = s.ok("the largest timestamp", s.look_up(MAX_TIMESTAMP, -1)).await?;
+    same("the first record with the largest timestamp", (found.offset, found.timestamp), newest)?;
+    same("the offset for a time after all records", s.offset(newest.1 + 1).await?, -1)
+}
+
+/// Times rise unevenly through segments with sparse indexes. There is one replica, so no truncation blurs a lookup.
+pub(super) async fn sparse_indexes(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let config = [(SEGMENTS.0, "6000"), ("index.interval.bytes", "1000"), ("retention.ms", "-1")];
+    s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &config).await?;
+    let (base, mut records) = (now() - HOUR_MS, Vec::new());
+    for (stage, batches) in [(Stage::Healthy, 30), (Stage::Restarted, 8)] {
+        s.await_stage(stage).await?;
+        if stage == Stage::Restarted {
+            check_indexes(s, &records, 1).await?;
+        }
+        for place in 0..batches {
+            let (offset, rng) = (records.len() as i64, &mut s.client.rng);
+            // The first batches after the restart are older than their segment's newest record.
+            let trend = if place < 3 { base } else { base + 2 * offset };
+            let times: Vec<_> = (0..rng.u8(1..=3)).map(|_| trend + rng.i64(0..12)).collect();
+            let codec = if rng.u8(..5) == 0 { Codec::Snappy } else { Codec::None };
+            s.append(s.produce(compressed(batch_of("k", &times), codec)), offset).await?;
+            records.extend((offset..).zip(times));
+            if stage == Stage::Restarted {
+                check_newest(s, &records).await?;
+            }
+        }
+        check_indexes(s, &records, 3).await?;
+    }
+    Ok(())
+}
+
+/// A segment rolls once either index is full. Retention shows where.
+pub(super) async fn full_indexes(s: &mut Script) -> Step {
+    let (base, nodes) = (now(), s.client.shared.context.nodes());
+    let config = [
+        (SEGMENTS.0, "100000"),
+        ("index.interval.bytes", "1"),
+        ("segment.index.bytes", "48"),
+        ("retention.bytes", "1"),
+    ];
+    s.create_segmented_on(Some(&nodes[..1]), &config).await?;
+    for offset in 0..6 {
+        s.append(s.produce(batch_of("k", &[base + offset])), offset).await?;
+    }
+    s.await_start("the log start after a full time index", 4).await?;
+    for offset in 6..12 {
+        s.append(s.produce(batch_of("k", &[base])), offset).await?;
+    }
+    eventually!(s, "whether a full offset index ends its segment", s.offset(EARLIEST).await? > 4, true);
+    // A broker may keep the last entry free.
+    let start = s.offset(EARLIEST).await?;
+    same("the log start after a full offset index", start, start.clamp(10, 11))
+}
+
+/// Compaction removes the records with the largest timestamps: from a batch, with their batch, and from one that must stay.
+pub(super) async fn compacted_times(s: &mut Script) -> Step {
+    let (base, nodes) = (now() - HOUR_MS, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &COMPACT).await?;
+    let mut first = BatchBuilder::default();
+    first.record(base + 9, Some(b"a"), Some(b"v"));
+    s.append(s.produce(batch_from(first, "b", &[base + 3; 2])), 0).await?;
+    for (offset, (key, time)) in (3..).zip([("c", 8), ("c", 4), ("a", 1), ("d", 5), ("e", 2)]) {
+        s.append(s.produce(batch_of(key, &[base + time])), offset).await?;
+    }
+    let left = [(2, 3), (4, 4), (5, 1), (6, 5), (7, 2)].map(|(offset, time)| (offset, base + time));
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(s, "the keys after compaction", s.keys(false).await?, "b c a d e".to_owned());
+        check_indexes(s, &left, 1).await?;
+        check_newest(s, &left).await?;
+    }
+    let idempotent = BatchBuilder::default().producer(s.producer_id().await?, 0, 0);
+    s.append(s.produce(batch_from(idempotent, "f", &[base + 20])), 8).await?;
+    for (offset, (key, time)) in (9..).zip([("f", 6), ("g", 0), ("h", 0)]) {
+        s.append(s.produce(batch_of(key, &[base + time])), offset).await?;
+    }
+    eventually!(s, "the keys around an emptied batch", s.keys(false).await?, "b c a d e f g h".to_owned());
+    same("the offset for a time that only an emptied batch has", s.offset(base + 7).await?, -1)?;
+    for time in [MAX_TIMESTAMP, base + 6] {
+        // Kafka searches only the emptied batch, or its segment.
+        let found = Some(s.offset(time).await?).filter(|offset| *offset != -1);
+        same("the newest record behind an emptied batch", found.unwrap_or(9), 9)?;
+    }
+    Ok(())
+}
