@@ -57,7 +57,7 @@ use view::{OFFSETS_TOPIC, View};
 const GROUPS: usize = 2;
 const MEMBERS: usize = 3;
 
-/// The size limit of KIP-848 groups. Crashed members count until their sessions end, and must not fill one.
+/// The size limit of groups. Crashed members count until their sessions end, and must not fill one.
 const MEMBERS_MAX: usize = 40;
 
 /// The number of one more group, whose only member does little but send heartbeats.
@@ -78,6 +78,7 @@ const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
 const GROUP_SIZE: &str = "group.consumer.max.size";
+const CLASSIC_GROUP_SIZE: &str = "group.max.size";
 const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
 const AUTO_CREATION: &str = "auto.create.topics.enable";
 const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
@@ -345,6 +346,7 @@ impl Workload for Kafka {
             ("controller.socket.timeout.ms", "3000".to_owned()),
             (AUTO_CREATION, "true".to_owned()),
             (GROUP_SIZE, MEMBERS_MAX.to_string()),
+            (CLASSIC_GROUP_SIZE, MEMBERS_MAX.to_string()),
         ]
     }
 

@@ -2,6 +2,7 @@
 
 use highwater_wire::ErrorCode;
 
+use super::consumer_groups::Consumer;
 use super::group_failover::GROUP_KEY;
 use super::groups::Member;
 use super::script::{LONG_MS, Script};
@@ -62,4 +63,35 @@ pub(super) async fn queued_offsets(s: &mut Script) -> Step {
     let served = s.offsets().await?;
     s.await_stage(Stage::Restarted).await?;
     same("the offsets that the last coordinator served", s.offsets().await?, served)
+}
+
+/// A member of each protocol joins a group whose deletion waits. The deletion must not take it along.
+pub(super) async fn queued_deletion(s: &mut Script) -> Step {
+    async fn delete_before<T>(mut s: Script, join: impl Future<Output = Step<T>>) -> Step {
+        let ((code, ()), _) = tokio::try_join!(s.ask("a group", s.delete_group(), ErrorCode::NONE), async {
+            sleep_ms(APPEND_MS).await;
+            join.await
+        })?;
+        // A slow machine may have changed their order.
+        let left = s.offsets().await?;
+        same("whether a deleted group has offsets", code == ErrorCode::NONE && !left.is_empty(), false)
+    }
+    s.create_slow_group().await?;
+    let mut consumers = s.other("consumers");
+    consumers.take_name_at(s.attempt.roles()?.spare, GROUP_KEY).await?;
+    consumers.ok("a new group", consumers.commit(1, "")).await?;
+    consumers.lengthen_sessions().await?;
+    let (mut classic, mut new) = (Member::new(s, Some("instance")), Consumer::new(&consumers, "new"));
+
+    s.await_stage(Stage::Lagging).await?;
+    tokio::try_join!(
+        delete_before(s.fork(), classic.join(s)),
+        delete_before(consumers.fork(), new.beat(&mut consumers))
+    )?;
+    classic.take_assignment(s, &[&classic]).await?;
+    consumers.settle(&mut [&mut new], &[2]).await?;
+    s.await_coordinator(Stage::Restarted).await?;
+    s.has_members(&[&classic]).await?;
+    consumers.await_coordinator(Stage::Restarted).await?;
+    same("the partitions of a member of the new group", new.beat(&mut consumers).await?, 2)
 }

@@ -1,0 +1,142 @@
+//! Scripts about requests to groups that are invalid, or that reach the wrong node.
+
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest as Heartbeat, FindCoordinatorRequest,
+    JoinGroupRequest, SyncGroupRequest,
+};
+
+use super::consumer_groups::Consumer;
+use super::groups::Member;
+use super::requests::Request;
+use super::script::Script;
+use crate::workload::kafka::consumer_members::LEAVE;
+use crate::workload::scripts::{Stage, Step, same};
+
+const INCONSISTENT: ErrorCode = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
+const UNKNOWN: ErrorCode = ErrorCode::UNKNOWN_MEMBER_ID;
+const NOT_FOUND: ErrorCode = ErrorCode::GROUP_ID_NOT_FOUND;
+
+fn describe(s: &Script) -> ConsumerGroupDescribeRequest {
+    ConsumerGroupDescribeRequest { group_ids: vec![s.name.clone()], ..Default::default() }
+}
+
+async fn all_refuse<R: Request>(s: &mut Script, step: &str, request: R, code: ErrorCode) -> Step {
+    let version = s.version;
+    for node in s.client.shared.context.nodes() {
+        (s.node, s.version) = (Some(node), version);
+        s.gets(step, request.clone(), code).await?;
+    }
+    Ok(())
+}
+
+/// Any node refuses some of them. The empty group id serves only for offsets.
+pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
+    s.needs_setting("group.min.session.timeout.ms")?;
+    s.create_group(1).await?;
+    let mut stranger = Member::new(s, None);
+    let join = JoinGroupRequest { protocol_type: "".into(), ..stranger.join.clone() };
+    s.gets("no protocol type", join, INCONSISTENT).await?;
+    stranger.join.member_id = "stranger".into();
+    let invalid = ErrorCode::INVALID_SESSION_TIMEOUT;
+    for (session_timeout_ms, code) in
+        [(-1, invalid), (499, invalid), (500, UNKNOWN), (1_800_000, UNKNOWN), (1_800_001, invalid)]
+    {
+        let join = JoinGroupRequest { session_timeout_ms, ..stranger.join.clone() };
+        s.gets(&format!("a session of {session_timeout_ms} ms"), join, code).await?;
+    }
+    let sync = stranger.sync(&[]);
+    s.gets("an empty group", sync.clone(), UNKNOWN).await?;
+    all_refuse(s, "no protocol type", SyncGroupRequest { protocol_type: None, ..sync.clone() }, INCONSISTENT)
+        .await?;
+    all_refuse(s, "no protocol", SyncGroupRequest { protocol_name: None, ..sync }, INCONSISTENT).await?;
+
+    let mut unnamed = s.fork();
+    unnamed.name = "".into();
+    unnamed.ok("the empty group id", unnamed.commit(2, "m")).await?;
+    let found = unnamed.ok("the empty group id", unnamed.fetch_offset(true)).await?;
+    same("the offset of the empty group id", found, vec![(0, 2, 0, "m".to_owned())])?;
+    unnamed.gets("the empty group id", unnamed.delete_offset(), ErrorCode::INVALID_GROUP_ID).await?;
+    unnamed.ok("the empty group id", unnamed.delete_group()).await?;
+    if !s.client.shared.support().consumer_protocol {
+        return Ok(());
+    }
+    all_refuse(s, "the empty group id", describe(&unnamed), ErrorCode::INVALID_GROUP_ID).await?;
+    let new = Consumer::new(s, "new");
+    for blank in ["", " "] {
+        for (step, version, request) in [
+            ("a blank group id", 1, Heartbeat { group_id: blank.into(), ..new.full() }),
+            ("a blank member id", 1, Heartbeat { member_id: blank.into(), ..new.full() }),
+            ("a blank instance id", 1, Heartbeat { instance_id: Some(blank.into()), ..new.full() }),
+            ("a blank rack", 1, Heartbeat { rack_id: Some(blank.into()), ..new.full() }),
+            ("a blank id that stays", 0, Heartbeat { member_id: blank.into(), ..new.bare(1) }),
+            ("a blank id that leaves", 0, Heartbeat { member_id: blank.into(), ..new.bare(LEAVE) }),
+        ] {
+            s.version = Some(version);
+            all_refuse(s, step, request, ErrorCode::INVALID_REQUEST).await?;
+        }
+    }
+    let request = Heartbeat { server_assignor: Some("Range".into()), ..new.bare(1) };
+    all_refuse(s, "an unknown assignor", request, ErrorCode::UNSUPPORTED_ASSIGNOR).await?;
+
+    // What is refused creates no group.
+    let mut missing = s.other("missing");
+    let new = Consumer::new(&missing, "new");
+    for epoch in [1, LEAVE] {
+        missing.gets("no such group", new.bare(epoch), NOT_FOUND).await?;
+    }
+    missing.gets("no such group", describe(&missing), NOT_FOUND).await?;
+    missing.gets("no such group", missing.describe_group(), NOT_FOUND).await.map(drop)
+}
+
+pub(super) async fn wrong_group_coordinator(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let mut member = Member::new(s, None);
+    member.join_alone(s).await?;
+    s.await_coordinator(Stage::Restarted).await?;
+    let request = FindCoordinatorRequest { coordinator_keys: vec![s.name.clone()], ..Default::default() };
+    let coordinator = s.ok("a group", request).await?.node_id;
+    let mut others = s.client.shared.context.nodes();
+    others.retain(|node| s.id_of(*node) != coordinator);
+    for node in others {
+        macro_rules! refuses {
+            ($($request:expr),*) => {$(
+                s.node = Some(node);
+                s.gets("another node", $request, ErrorCode::NOT_COORDINATOR).await?;
+            )*};
+        }
+        refuses!(
+            member.join.clone(),
+            member.sync(&[]),
+            member.heartbeat(),
+            member.leave(),
+            s.delete_offset()
+        );
+        s.version = Some(2);
+        refuses!(member.leave());
+        s.version = Some(5);
+        refuses!(s.describe_group());
+        if s.client.shared.support().consumer_protocol {
+            refuses!(s.first_heartbeat(), describe(s));
+        }
+    }
+    s.has_members(&[&member]).await
+}
+
+/// Such a member may read any topic, and its group cannot be upgraded.
+pub(super) async fn unreadable_subscription(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let mut member = Member::new(s, None);
+    member.join.protocols[0].metadata = vec![0; 3].into();
+    member.join_alone(s).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.gets("an unknown subscription", s.delete_offset(), ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC).await?;
+        if s.client.shared.support().consumer_protocol {
+            s.gets("an unknown subscription", s.first_heartbeat(), NOT_FOUND).await?;
+        }
+        member.take_assignment(s, &[]).await?;
+    }
+    s.ok("the last member", member.leave()).await?;
+    s.ok("an empty group", s.delete_offset()).await
+}
