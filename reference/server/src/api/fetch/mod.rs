@@ -111,11 +111,12 @@ pub(super) async fn begin(
     let waits = requested.len() == partitions.len() && throttle_time_ms == 0;
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
     let bytes_max = quota.as_ref().map_or(bytes_max, |quota| bytes_max.min(quota.burst_bytes()));
+    let max_bytes = request.max_bytes.clamp(0, bytes_max);
     let fetch = Fetch {
         reader,
         max_wait_ms: if waits { request.max_wait_ms.max(0).unsigned_abs() } else { 0 },
-        min_bytes: request.min_bytes.clamp(0, bytes_max).unsigned_abs(),
-        max_bytes: request.max_bytes.clamp(0, bytes_max).unsigned_abs(),
+        min_bytes: request.min_bytes.clamp(0, max_bytes).unsigned_abs(),
+        max_bytes: max_bytes.unsigned_abs(),
         partitions: requested,
     };
     let isolation = isolation_level(request.isolation_level);

@@ -352,6 +352,7 @@ pub(super) async fn fetch_limits(s: &mut Script) -> Step {
     let waiting =
         |s: &Script, offset| FetchRequest { max_wait_ms: LONG_MS, min_bytes: 2 * size, ..s.fetch(offset) };
     s.ok("exactly min_bytes", waiting(s, 2)).await?;
+    s.ok("min_bytes above max_bytes", FetchRequest { max_bytes: size, ..waiting(s, 3) }).await?;
     s.gets("a wait after the end", waiting(s, 9), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
     // Followers wake their consumers too.
     let replicas = s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default();
