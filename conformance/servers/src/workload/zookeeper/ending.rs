@@ -155,7 +155,7 @@ impl ZooKeeper {
         Ok(())
     }
 
-    fn other_voters(&self, node: Node) -> Vec<Node> {
+    pub(super) fn other_voters(&self, node: Node) -> Vec<Node> {
         self.context.nodes().into_iter().take(self.context.voters).filter(|other| *other != node).collect()
     }
 

@@ -9,6 +9,7 @@ mod codec;
 mod connection;
 mod ending;
 mod quorums;
+mod rejoins;
 mod requests;
 mod scripts;
 mod session;

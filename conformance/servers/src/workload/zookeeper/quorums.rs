@@ -25,7 +25,7 @@ const CHANGES: u32 = 60;
 const BATCHES: [usize; 10] = [0, 0, 0, 1, 1, 1, 3, 12, 25, 80];
 
 /// How long the client waits for a response that may never come.
-const BRIEFLY: Duration = Duration::from_millis(100);
+pub(super) const BRIEFLY: Duration = Duration::from_millis(100);
 
 /// How long a restarted server may take to join a leader that is about to step down.
 const JOINING: Duration = Duration::from_millis(1500);
@@ -46,8 +46,9 @@ impl ZooKeeper {
         }
         let (all, share) = (nemesis.all(), if self.context.voters < 3 { 4 } else { 1 });
         let end = Instant::now() + TIME / share;
+        let spent = self.rejoin(nemesis).await?;
         let mut leader = self.require_service(nemesis, &all, 1).await?;
-        for _ in (0..CHANGES / share).take_while(|_| Instant::now() < end) {
+        for _ in (spent..CHANGES / share).take_while(|_| Instant::now() < end) {
             let quorum = self.change_quorum(nemesis, leader).await?;
             let batches = self.requests.pick(&BATCHES);
             leader = self.require_service(nemesis, &quorum, batches).await?;
@@ -135,7 +136,7 @@ impl ZooKeeper {
         replies.is_ok()
     }
 
-    async fn write_unfinished(&mut self, leader: Node) {
+    pub(super) async fn write_unfinished(&mut self, leader: Node) {
         let markers = (0..self.requests.pick(&[1, 1, 2, 5])).map(|_| self.requests.marker()).collect();
         self.call_briefly(leader, markers).await;
     }
@@ -173,7 +174,7 @@ impl ZooKeeper {
     }
 
     /// Writes to a quorum, and reads from each of its servers. Returns its leader.
-    async fn require_service(
+    pub(super) async fn require_service(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
         quorum: &[Node],
@@ -205,7 +206,7 @@ impl ZooKeeper {
     }
 
     /// Fails unless all these servers serve.
-    async fn leader_of(&self, quorum: &[Node]) -> Result<Node, String> {
+    pub(super) async fn leader_of(&self, quorum: &[Node]) -> Result<Node, String> {
         let mut leader = None;
         for &node in quorum {
             let report =

@@ -26,7 +26,7 @@ impl Client {
     }
 
     /// The schemes and names of its identities.
-    async fn identities(&mut self) -> Step<Vec<(String, String)>> {
+    pub(super) async fn identities(&mut self) -> Step<Vec<(String, String)>> {
         match self.ok("a connection", Request::WhoAmI(())).await? {
             Response::WhoAmI(found) => {
                 Ok(sorted(found.clients.into_iter().map(|it| (it.auth_scheme, it.user))))
@@ -53,7 +53,14 @@ pub(super) async fn invalid_acls(s: &mut Script) -> Step {
         "ip:1.2.3.4/33:r",
         "ip:1.2.3.4/-1:r",
         "ip:1.2.3.4/x:r",
+        "ip:1.2.3.4/:r",
+        "ip:1.2.3.4.5:r",
+        "ip:1.2.3.-4:r",
         "ip:1:2:3:r",
+        "ip:1::2::3:r",
+        "ip:::00001:r",
+        "ip:::ffff:1.2.3.4:r",
+        "digest:anyone:r",
         "ip:1::12345:r",
         "ip:1::g:r",
         "ip:1:2:3:4::5:6:7:8:r",

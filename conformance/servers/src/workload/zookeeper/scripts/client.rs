@@ -130,7 +130,8 @@ pub(super) struct Client {
     pub(super) session: ConnectResponse,
     attempt: Attempt,
     root: String,
-    xid: i32,
+    /// That of the last request.
+    pub(super) xid: i32,
     /// That of the last response.
     pub(super) zxid: i64,
     events: Vec<WatcherEvent>,
@@ -187,7 +188,8 @@ impl Client {
         }
     }
 
-    fn encode_with(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    /// Like [`Self::encode`], with any body.
+    pub(super) fn encode_with(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
         let xid = match op {
             OpCode::Auth => xid::AUTH,
@@ -291,6 +293,17 @@ impl Client {
             Ok(_) => Ok(false),
             Err(Broken::Closed(_)) => Ok(true),
             Err(broken) => Err(self.fail("a connection that should be closed", broken)),
+        }
+    }
+
+    /// Whether the connection ends before the oldest request in flight gets any response.
+    pub(super) async fn gets_no_response(&mut self) -> Step<bool> {
+        self.attempt.note_wait("a response or the end of the connection".to_owned())?;
+        self.in_flight.pop_front();
+        match self.receive().await {
+            Ok(_) => Ok(false),
+            Err(Broken::Closed(_)) => Ok(true),
+            Err(broken) => Err(self.fail("a request that may end its connection", broken)),
         }
     }
 

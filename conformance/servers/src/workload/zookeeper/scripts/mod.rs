@@ -3,9 +3,12 @@
 mod acls;
 mod client;
 mod connections;
+mod credentials;
 mod expiry;
 mod model;
+mod moves;
 mod pipelines;
+mod refusals;
 mod sessions;
 mod snapshots;
 mod watch_tables;
@@ -34,10 +37,15 @@ impl Scripted for ZooKeeper {
 
     const SCRIPTS: Table<Script> = table! {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
+        ZNODES => znodes::{built_in_znodes};
+        ZNODES => refusals::{odd_requests};
         ZNODES => pipelines::{refilled_container};
         ZNODES => snapshots::{fuzzy_snapshot};
         ZNODES => model::{random_pipelines};
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
+        ACLS => credentials::{odd_credentials, odd_ids};
+        SESSIONS => moves::{moved_sessions};
+        SESSIONS => refusals::{refused_handshakes, longest_frame};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
         SESSIONS => watch_tables::{watch_combinations, missed_changes, root_watches};

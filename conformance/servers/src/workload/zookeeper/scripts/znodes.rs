@@ -316,3 +316,34 @@ pub(super) async fn stored_fields(s: &mut Script) -> Step {
     }
     Ok(())
 }
+
+/// The znodes that always exist. Each server lists the members, also after it has loaded or received a snapshot.
+pub(super) async fn built_in_znodes(s: &mut Script) -> Step {
+    let nodes = s.context.nodes();
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.attempt.await_stage(stage).await?;
+        for &node in &nodes {
+            let mut client = s.open(Some(node)).await?;
+            for (path, num_children) in [("/zookeeper", 2), ("/zookeeper/quota", 0)] {
+                client.has_acl(path, path, parse_acl(OPEN)).await?;
+                let found = client.stat(path).await?;
+                let found =
+                    found.map(|it| (it.czxid, it.version, it.aversion, it.data_length, it.num_children));
+                same(&format!("the stat of {path}"), found, Some((0, 0, 0, 0, num_children)))?;
+            }
+            client.has_acl("the members", "/zookeeper/config", parse_acl("world:anyone:r")).await?;
+            let (text, stat) =
+                match client.ok("the members", Request::GetData(reading("/zookeeper/config"))).await? {
+                    Response::GetData(it) => (it.data.unwrap_or_default(), it.stat),
+                    other => return Err(wrong("the members", &other, &"data")),
+                };
+            // A standalone server lists none.
+            if nodes.len() > 1 {
+                let count = text.split(|byte| *byte == b'\n').filter(|it| it.starts_with(b"server.")).count();
+                let found = (count, stat.version, stat.aversion);
+                same("the number of members, and their znode's versions", found, (nodes.len(), -1, -1))?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! Ways to join a leader that [random quorums](super::quorums) rarely reach. All servers serve before and after each.
+
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_history::zookeeper::Op;
+use highwater_conformance_suite::targets::Capability;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::connection::Report;
+use super::quorums::BRIEFLY;
+use super::requests::ping;
+use super::{Nemesis, Stop, Workload, ZooKeeper};
+use crate::workload::schedule::{MATCH, rule_for};
+use crate::workload::{FAILS_OVER, RECOVERS};
+
+/// A synchronisation that takes longer than a short `syncLimit`, and far less than `initLimit`.
+const SLOW_SYNCHRONISATION: &str = "delay 2700ms all NEWLEADER";
+
+/// Rules that stop a new leader at each step of its epoch's establishment.
+const SILENCES: [&str; 3] = ["hold all LEADERINFO", "hold all NEWLEADER", "hold all UPTODATE"];
+
+/// A follower that has joined within this time has as long again before a short `syncLimit` ends the epoch.
+const PROMPT: Duration = Duration::from_secs(1);
+const TRIES: usize = 3;
+
+/// How many random changes of quorum take as long as the usual rejoins, and as `initLimit`.
+const USUAL_CHANGES: u32 = 8;
+const SILENT_CHANGES: u32 = 20;
+
+impl ZooKeeper {
+    /// Returns how many random changes of quorum they stand for.
+    pub(super) async fn rejoin(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<u32, Stop> {
+        if self.context.voters < 3 || !nemesis.has_proxies() {
+            return Ok(0);
+        }
+        self.join_waiting_leader(nemesis).await?;
+        self.lose_tail(nemesis, false).await?;
+        self.lose_tail(nemesis, true).await?;
+        if self.requests.one_in(4) {
+            self.silence_new_leader(nemesis).await?;
+            return Ok(USUAL_CHANGES + SILENT_CHANGES);
+        }
+        self.synchronise_slowly(nemesis).await?;
+        Ok(USUAL_CHANGES)
+    }
+
+    /// A write waits for a follower that is joining. It must commit, although no later proposal follows.
+    async fn join_waiting_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let (all, Some(messages)) = (nemesis.all(), nemesis.messages()) else { return Ok(()) };
+        for _ in 0..TRIES {
+            let leader = self.require_service(nemesis, &all, 1).await?;
+            let followers = self.other_voters(leader);
+            let joiner = followers[0];
+            nemesis.kill(&[joiner])?;
+            let held = messages.add("hold all FOLLOWERINFO".parse().expect("the rule is valid"));
+            nemesis.start(&[joiner])?;
+            let is_held = matches!(timeout(MATCH, messages.until_matched(held)).await, Ok(Some(_)));
+            let is_ready = is_held && self.session.call_on(leader, vec![ping()]).await.is_ok();
+            for &node in &followers[self.context.voters / 2..] {
+                nemesis.add_rule(&rule_for(Self::STALLED_FOLLOWER, leader, node))?;
+            }
+            let (address, end) = (self.context.addresses[&joiner].clone(), Instant::now() + PROMPT);
+            let join = async {
+                sleep(BRIEFLY).await;
+                messages.remove(held);
+                while Instant::now() < end && Report::of(&address).await.is_err() {
+                    sleep(BRIEFLY / 4).await;
+                }
+                Instant::now() < end
+            };
+            let write = self.session.call_on(leader, vec![self.requests.marker()]);
+            let (written, is_prompt) = tokio::join!(write, join);
+            nemesis.release();
+            if written.is_ok() || !is_ready || !is_prompt {
+                return self.require_service(nemesis, &all, 0).await.map(drop);
+            }
+        }
+        let found =
+            format!("{TRIES} times, a write did not commit when a follower joined and completed its quorum");
+        Err(Stop::Violated(RECOVERS, found))
+    }
+
+    /// A leader loses its uncommitted writes while it runs, logs others, and restarts. If they were the first of its epoch, it
+    /// gets a snapshot, and otherwise it truncates.
+    async fn lose_tail(&mut self, nemesis: &mut Nemesis<'_, Op>, is_first: bool) -> Result<(), Stop> {
+        let all = nemesis.all();
+        let leader = if is_first {
+            nemesis.kill(&all)?;
+            nemesis.start(&all)?;
+            self.session.disconnect();
+            let resume = async || {
+                let leader = self.leader_of(&all).await?;
+                self.session.call_on(leader, vec![ping()]).await.map(|_| leader)
+            };
+            nemesis.until("a leader after a restart", resume).await?
+        } else {
+            self.require_service(nemesis, &all, 1).await?
+        };
+        let others = nemesis.others(leader);
+        nemesis.add_rule("hold all PROPOSAL")?;
+        self.write_unfinished(leader).await;
+        nemesis.kill(&others)?;
+        // It misses them sooner if it sees their connections end.
+        nemesis.sleep(BRIEFLY).await?;
+        cut_off(nemesis, leader)?;
+        nemesis.release();
+        nemesis.start(&others)?;
+        self.require_service(nemesis, &others, 1).await?;
+        nemesis.repair()?;
+        let batches = self.requests.pick(&[0, 1, 2]);
+        self.require_service(nemesis, &all, batches).await?;
+        nemesis.kill(&[leader])?;
+        nemesis.start(&[leader])?;
+        self.require_service(nemesis, &all, 0).await?;
+        nemesis
+            .until(&format!("the tree of n{leader}"), async || self.read_znodes(leader).await)
+            .await
+            .map(drop)
+    }
+
+    /// Until a learner is in sync, only `initLimit` applies, for it and for its leader.
+    async fn synchronise_slowly(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let all = nemesis.all();
+        nemesis.kill(&all)?;
+        nemesis.add_rule(SLOW_SYNCHRONISATION)?;
+        nemesis.start(&all)?;
+        let are_in_sync = async || self.leader_of(&all).await;
+        nemesis.require(FAILS_OVER, "an epoch whose synchronisation takes 2.7 s", are_in_sync).await?;
+        nemesis.release();
+        Ok(())
+    }
+
+    /// The servers that are joining a leader must give it up if it falls silent.
+    async fn silence_new_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let all = nemesis.all();
+        nemesis.kill(&all)?;
+        nemesis.add_rule(self.requests.pick(&SILENCES))?;
+        nemesis.start(&all)?;
+        if let Some(&[leader, _]) = nemesis.await_match(MATCH).await.as_deref() {
+            // The other servers get as far.
+            nemesis.sleep(BRIEFLY).await?;
+            cut_off(nemesis, leader)?;
+            nemesis.release();
+            let others = nemesis.others(leader);
+            self.require_service(nemesis, &others, 1).await?;
+        }
+        nemesis.release();
+        nemesis.repair()
+    }
+}
+
+/// Kills the node if it cannot be cut off, which the first cut may show.
+fn cut_off(nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
+    if nemesis.can(Capability::Links) {
+        nemesis.isolate(&[node])?;
+    }
+    if nemesis.can(Capability::Links) { Ok(()) } else { nemesis.kill(&[node]) }
+}
