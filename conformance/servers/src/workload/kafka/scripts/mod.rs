@@ -1,12 +1,14 @@
 //! The [scripts](crate::workload::scripts) of Kafka's protocol. Each has a topic, a group and a transactional id to itself.
 
 mod adding_replicas;
+mod admin_results;
 mod cleaner_passes;
 mod cleanup;
 mod cluster;
 mod compacted_logs;
 mod connections;
 mod consumer_groups;
+mod distant_logs;
 mod features;
 mod fetches;
 mod followers;
@@ -23,6 +25,7 @@ mod indexes;
 mod isr;
 mod isr_changes;
 mod large_passes;
+mod listings;
 mod log_starts;
 mod logs;
 mod lost_broker;
@@ -108,6 +111,8 @@ impl Scripted for Kafka {
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
         TOPICS => features::{features};
+        TOPICS => listings::{metadata_versions, topic_selections, internal_topics, api_versions};
+        TOPICS => admin_results::{creation_results, deletion_versions, election_results, listed_moves};
         TOPICS => several::{several_topics};
         TOPICS => cluster::{brokers, pages, cluster_default, overridden_limits};
         TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};
@@ -120,6 +125,8 @@ impl Scripted for Kafka {
         REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};
         REPLICAS => isr::{produce_timeouts, bumped_epoch, handover, deposed_leader, partial_move};
         REPLICAS => isr::{deleted_while_waiting};
+        REPLICAS => distant_logs::{trimmed_follower, emptied_follower};
+        REPLICAS => quorum::{undone_decisions};
         REPLICAS => followers::{uncounted_fetches, follower_pace};
         REPLICAS => lost_broker::{crashed_replica};
         REPLICAS => moves::{leader_throttle, follower_throttle, cancelled_move, shrinking_move, returned_replica};

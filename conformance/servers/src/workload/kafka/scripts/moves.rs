@@ -5,7 +5,7 @@ use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic
 use highwater_wire::messages::{DescribeLogDirsRequest, ProduceRequest};
 
 use super::script::Script;
-use super::topics::PREFERRED;
+use super::topics::{PREFERRED, UNKNOWN_BROKER};
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
 
@@ -13,20 +13,24 @@ use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
 const QUOTA_WINDOW_MS: u64 = 9000;
 
 pub(super) async fn leader_throttle(s: &mut Script) -> Step {
-    throttled_move(s, "leader").await
+    throttled_move(s, "leader", None).await
 }
 
 pub(super) async fn follower_throttle(s: &mut Script) -> Step {
-    throttled_move(s, "follower").await
+    throttled_move(s, "follower", Some("*")).await
 }
 
-/// A throttle spares the ISR, and holds a new replica back until its rate is deleted.
-async fn throttled_move(s: &mut Script, side: &str) -> Step {
+/// A throttle spares the ISR and the replicas that are not listed, and holds a new replica back until its rate is deleted.
+async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step {
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
     let nodes = [spare, isolated, lagging];
     let ids = nodes.map(|node| s.id_of(node));
     let [rate, replicas] = ["rate", "replicas"].map(|key| format!("{side}.replication.throttled.{key}"));
-    let list = ids.map(|id| format!("0:{id}")).join(",");
+    let list = list.map_or_else(|| ids.map(|id| format!("0:{id}")).join(","), str::to_owned);
+    let (mut unlisted, others) =
+        (s.other("unlisted"), format!("1:{},1:{},0:{UNKNOWN_BROKER}", ids[0], ids[2]));
+    unlisted.create_replicas(&[spare], &[(&replicas, &others)]).await?;
+    unlisted.append(unlisted.produce_one("k"), 0).await?;
     for node in nodes {
         s.set_on_brokers(Some(node), &rate, Some("1")).await?;
     }
@@ -37,8 +41,10 @@ async fn throttled_move(s: &mut Script, side: &str) -> Step {
         }
         s.attempt.set_deadline(QUOTA_WINDOW_MS);
         s.ok("a third replica", s.reassign(Some(&ids))).await?;
+        unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
         sleep_ms(1000).await;
-        same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)
+        same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)?;
+        unlisted.await_isr(&[spare, lagging]).await
     }
     .await;
     s.attempt.end_deadline();

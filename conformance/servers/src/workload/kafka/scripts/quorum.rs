@@ -1,9 +1,12 @@
 //! Scripts about the controllers' quorum, and about the metadata of a node that was away.
 
 use highwater_conformance_history::operation::Node;
-use highwater_wire::messages::DescribeConfigsRequest;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_quorum::response::{PartitionData, ReplicaState};
+use highwater_wire::messages::{
+    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    DescribeConfigsRequest,
+};
 use highwater_wire::{ErrorCode, Str};
 
 use super::script::Script;
@@ -120,6 +123,50 @@ pub(super) async fn deposed_controller(s: &mut Script) -> Step {
                 s.group_setting(spare, group).await?
             );
         }
+    }
+    Ok(())
+}
+
+/// A controller that is cut off creates, extends, moves and deletes topics. Whichever of that its successor hears of, all nodes agree.
+pub(super) async fn undone_decisions(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    let [mut deleted, mut created] = ["deleted", "created"].map(|suffix| s.other(suffix));
+    let ids = vec![s.id_of(spare), s.id_of(isolated)];
+    s.create_replicas(&[isolated, spare], &[]).await?;
+    deleted.create_replicas(&[isolated, spare], &[]).await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    let (mut mover, creation) = (s.fork(), creating(created.assigned_topic(vec![ids.clone()])));
+    let (extension, deletion) = (s.extend(3, None), deleted.delete_topic());
+    let reassignment = s.reassign(Some(&ids));
+    let found = tokio::try_join!(
+        s.once(isolated, CreatePartitionsRequest { timeout_ms: WAIT_MS, ..extension }, WAIT_MS),
+        mover.once(
+            isolated,
+            AlterPartitionReassignmentsRequest { timeout_ms: WAIT_MS, ..reassignment },
+            WAIT_MS
+        ),
+        deleted.once(isolated, DeleteTopicsRequest { timeout_ms: WAIT_MS, ..deletion }, WAIT_MS),
+        created.once(isolated, CreateTopicsRequest { timeout_ms: WAIT_MS, ..creation.clone() }, WAIT_MS),
+    )?;
+    let is_confirmed = [found.0, found.1, found.2].contains(&Some((ErrorCode::NONE, ())));
+    same("whether a change is confirmed without a quorum", is_confirmed, false)?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.ask("a topic that may exist", creation, ErrorCode::NONE).await?;
+    s.ask("a partition that may exist", s.extend(2, Some(ids)), ErrorCode::NONE).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        for name in [s.name.clone(), deleted.name.clone(), created.name.clone()] {
+            eventually!(
+                s,
+                "a topic at the deposed controller",
+                s.listing(isolated, i16::MAX, &name).await?.topics,
+                s.listing(spare, i16::MAX, &name).await?.topics
+            );
+        }
+        eventually!(s, "whether a topic has been extended", s.replicas().await?.len() > 1, true);
+        s.ok("a topic that was created again", created.metadata()).await?;
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ pub(super) const PREFERRED: i8 = 0;
 pub(super) const UNCLEAN: i8 = 1;
 
 /// The source of a setting that the topic itself has.
-const OF_TOPIC: i8 = 1;
+pub(super) const OF_TOPIC: i8 = 1;
 
 pub(super) const UNKNOWN_BROKER: i32 = 9999;
 pub(super) const TIMEOUT_MS: i32 = 30_000;
