@@ -247,7 +247,9 @@ pub(super) async fn consumer_fields(s: &mut Script) -> Step {
         }
         let mut request = s.fetch_offset(false);
         request.groups[0].member_epoch = member.epoch;
-        s.gets("an epoch without a member id", request, UNKNOWN).await?;
+        // Kafka 4.3.1 gives UNKNOWN_SERVER_ERROR.
+        let (code, _) = s.ask("an epoch without a member id", request, UNKNOWN).await?;
+        same("whether an epoch without a member id is refused", code.is_error(), true)?;
         let left = s.ok("leaving for a while", member.bare(LEAVE_STATIC)).await?;
         same("the id of a member that leaves", left.member_id.as_deref(), Some("a"))?;
         check_consumer(s, &member, LEAVE_STATIC).await?;
