@@ -95,6 +95,11 @@ def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[s
         rejected.update(one.name for one in mutants if one.number in errors)
 
 
+def file_digest(mutant_name: str) -> str:
+    path = ROOT / mutant_name.split()[0]
+    return digest([path] if path.exists() else [])
+
+
 def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> None:
     """Does nothing if the last build will do. `wanted` has the sizes of samples, by `key`, that may exceed the usual."""
     path = work.folder / "servers.json"
@@ -112,10 +117,11 @@ def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> No
     if work.servers.exists() and all(last.get(name) == value for name, value in state.items()):
         return
     work.servers.unlink(missing_ok=True)
-    rejected = set(last["rejected"] if last.get("sources") == state["sources"] else [])
+    # A mutant that did not compile is tried again once its file has changed.
+    rejected = {name for name, version in last.get("rejected_in", {}).items() if version == file_digest(name)}
     try:
         mutants = compile_in(work, propose(work.folder, state["sizes"]), state["profile"], rejected)
     finally:
-        write(path, json.dumps(state | {"rejected": sorted(rejected)}).encode())
+        write(path, json.dumps(state | {"rejected_in": {name: file_digest(name) for name in sorted(rejected)}}).encode())
     for subject in SERVERS:
         work.index(subject).write_text(json.dumps({"mutants": [asdict(one) for one in mutants if subject.kind(one.file)]}))
