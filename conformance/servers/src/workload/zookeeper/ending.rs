@@ -22,6 +22,10 @@ const ZNODES_MAX: usize = 50_000;
 /// How long the leader gets to propose writes before it hears that they are acknowledged.
 const HELD: Duration = Duration::from_millis(300);
 
+/// How many writes a burst has, and the milliseconds between them.
+const BURST_SHAPES: [(usize, u64); 5] = [(2, 0), (2, 1), (8, 0), (3, 1), (30, 0)];
+const BURSTS: usize = 60;
+
 const EXPIRES: Requirement = (
     "coordination/session/4",
     "that a silent session expires in an ensemble without faults, and its ephemeral znodes with it",
@@ -134,6 +138,22 @@ impl ZooKeeper {
         Ok(())
     }
 
+    /// Writes arrive while earlier ones are flushed, and none follows them. A retry would set them going, so a whole series must succeed.
+    async fn commit_bursts(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let write = async || {
+            let leader = self.leaders().into_values().next().unwrap_or(self.context.nodes()[0]);
+            for (count, gap_ms) in BURST_SHAPES.into_iter().cycle().take(BURSTS) {
+                self.session.send_gap = Some(Duration::from_millis(gap_ms));
+                let writes = (0..count).map(|_| self.requests.blind_write()).collect();
+                self.session.call_on(leader, writes).await?;
+            }
+            Ok(())
+        };
+        nemesis.until(&format!("responses to {BURSTS} bursts of writes in a row"), write).await?;
+        self.session.send_gap = None;
+        Ok(())
+    }
+
     /// Keeps writing until no server has an ephemeral znode of another session.
     async fn await_expiry(&mut self, nemesis: &mut Nemesis<'_, Op>, znodes: Vec<Znode>) -> Result<(), Stop> {
         let own = self.session.id();
@@ -189,6 +209,7 @@ impl ZooKeeper {
         if !self.context.is_shared {
             self.fill_buffers(nemesis).await?;
             self.commit_at_once(nemesis).await?;
+            self.commit_bursts(nemesis).await?;
         }
 
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.

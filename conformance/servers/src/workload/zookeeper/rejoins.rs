@@ -140,7 +140,11 @@ impl ZooKeeper {
         if let Some(&[leader, _]) = nemesis.await_match(MATCH).await.as_deref() {
             // The other servers get as far.
             nemesis.sleep(BRIEFLY).await?;
-            cut_off(nemesis, leader)?;
+            // A proxy ends the connections of a cut link after a while, which would free them.
+            match nemesis.can(Capability::Pauses) {
+                true => nemesis.pause(&[leader])?,
+                false => cut_off(nemesis, leader)?,
+            }
             nemesis.release();
             let others = nemesis.others(leader);
             self.require_service(nemesis, &others, 1).await?;

@@ -12,6 +12,7 @@ use highwater_jute::connect::{
 };
 use highwater_jute::request::AuthRequest;
 use highwater_jute::{ErrorCode, OpCode, Record, Request, Response};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::codec::{self, PASSWORD};
@@ -96,6 +97,8 @@ pub(super) struct Session {
     /// The timeout that it asks for, or was granted.
     pub(super) timeout: Duration,
     pub(super) request_timeout: Duration,
+    /// If set, the requests of a call are sent one by one, with this time between them.
+    pub(super) send_gap: Option<Duration>,
     /// How long it lets the responses to its requests pile up.
     pub(super) read_delay: Duration,
     pub(super) user: Option<&'static str>,
@@ -117,6 +120,7 @@ impl Session {
             credentials: None,
             timeout,
             request_timeout: REQUEST_TIMEOUT,
+            send_gap: None,
             read_delay: Duration::ZERO,
             user: None,
             last_zxid: 0,
@@ -285,7 +289,14 @@ impl Session {
         let Some(connection) = &mut self.connection else { return Vec::new() };
         let (node, mut frames, mut waiting, mut replies) =
             (connection.node, Vec::new(), VecDeque::new(), Vec::new());
+        let mut result = Ok(());
         for mut op in ops {
+            if let Some(gap) = self.send_gap.filter(|_| !frames.is_empty() && result.is_ok()) {
+                let earlier = std::mem::take(&mut frames);
+                result = connection.send(&earlier, Instant::now() + self.request_timeout).await;
+                // A timer would round no time up to a millisecond.
+                if gap.is_zero() { yield_now().await } else { sleep(gap).await }
+            }
             self.xid += 1;
             op.header_mut().into_iter().for_each(|(xid, _)| *xid = Some(self.xid));
             let request = codec::request(&op);
@@ -302,7 +313,9 @@ impl Session {
                 op,
             ));
         }
-        let mut result = connection.send(&frames, Instant::now() + self.request_timeout).await;
+        if result.is_ok() {
+            result = connection.send(&frames, Instant::now() + self.request_timeout).await;
+        }
         if !self.read_delay.is_zero() {
             sleep(self.read_delay).await;
         }
