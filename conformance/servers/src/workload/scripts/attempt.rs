@@ -170,6 +170,11 @@ impl Attempt {
         Ok(OwnRule(messages, id))
     }
 
+    /// One whose requests go on after this one has been given up, to undo what would keep the cluster from recovering.
+    pub(in crate::workload) fn for_cleanup(&self) -> Self {
+        Self { progress: Arc::default(), ..self.clone() }
+    }
+
     /// A wrong response no longer counts.
     pub(in crate::workload) fn disturb(&self) {
         lock(&self.progress).is_disturbed = true;
@@ -269,6 +274,15 @@ mod tests {
             unreachable!()
         };
         found
+    }
+
+    #[test]
+    fn cleanup_goes_on_after_its_script_was_given_up() {
+        let (progress, lost, stage) = (Arc::default(), Arc::default(), watch::channel(Stage::Healthy).1);
+        let attempt = Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1 };
+        attempt.finish(Err(End::Stalled));
+        assert!(attempt.note_wait(String::new()).is_err());
+        assert!(attempt.for_cleanup().note_wait(String::new()).is_ok());
     }
 
     #[test]

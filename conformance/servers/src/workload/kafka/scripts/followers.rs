@@ -46,7 +46,7 @@ pub(super) async fn follower_pace(s: &mut Script) -> Step {
     let result = fetch_at_two_paces(s, &mut slow, nodes).await;
     // The real follower lacks what was committed in its name.
     for s in [s, &mut slow] {
-        s.ok("a topic", s.delete_topic()).await?;
+        s.for_cleanup().ok("a topic", s.delete_topic()).await?;
     }
     result
 }

@@ -75,7 +75,7 @@ pub(super) async fn pending_expansion(s: &mut Script) -> Step {
     s.add_follower([spare, lagging]).await?;
     let result = join_from_behind(s, lagging).await;
     // The real follower lacks what was committed in its name.
-    s.ok("a topic", s.delete_topic()).await?;
+    s.for_cleanup().ok("a topic", s.delete_topic()).await?;
     result
 }
 

@@ -31,10 +31,10 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step 
         (s.other("unlisted"), format!("1:{},1:{},0:{UNKNOWN_BROKER}", ids[0], ids[2]));
     unlisted.create_replicas(&[spare], &[(&replicas, &others)]).await?;
     unlisted.append(unlisted.produce_one("k"), 0).await?;
-    for node in nodes {
-        s.set_on_brokers(Some(node), &rate, Some("1")).await?;
-    }
     let throttled = async {
+        for node in nodes {
+            s.set_on_brokers(Some(node), &rate, Some("1")).await?;
+        }
         s.create_segmented_on(Some(&nodes[..2]), &[(MIN_ISR, "2"), (&replicas, &list)]).await?;
         for offset in 0..10 {
             s.append(s.produce_one("k"), offset).await?;
@@ -49,7 +49,7 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step 
     .await;
     s.attempt.end_deadline();
     for node in nodes {
-        s.set_on_brokers(Some(node), &rate, None).await?;
+        s.for_cleanup().set_on_brokers(Some(node), &rate, None).await?;
     }
     throttled?;
     s.await_isr(&nodes).await

@@ -61,6 +61,11 @@ impl Script {
         Self { name: format!("{}-{suffix}", self.name).as_str().into(), ..self.fork() }
     }
 
+    /// A fork that can send requests even if the script has been given up.
+    pub(super) fn for_cleanup(&mut self) -> Self {
+        Self { attempt: self.attempt.for_cleanup(), ..self.fork() }
+    }
+
     /// Leaves the script out unless the nodes were given this setting.
     pub(super) fn needs_setting(&self, key: &str) -> Step {
         match self.client.shared.context.settings.contains_key(key) {
