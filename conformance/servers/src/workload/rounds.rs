@@ -18,13 +18,10 @@ use super::recorder::lock;
 use super::round::{self, Played, Round};
 use super::{Clusters, Workload, scripts};
 
-/// How long faults are injected by default.
-const TIME: Duration = Duration::from_secs(80);
-
 /// The longest round in simulation, where several real clusters run at once, and where a cluster is costly.
 /// Starting and ending a real cluster takes longer than a short round.
 pub(crate) const SIMULATED_ROUND: Duration = Duration::from_secs(40);
-const ROUND: Duration = TIME;
+const ROUND: Duration = Duration::from_secs(80);
 const LONG_ROUND: Duration = Duration::from_secs(180);
 
 /// How long someone else's cluster is under load by default.
@@ -63,7 +60,7 @@ pub(super) fn run<W: Workload>(
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (name, time, at_once) = match clusters {
         Clusters::Launched(launch) => {
-            (launch.name(), TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
+            (launch.name(), W::TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
         }
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),

@@ -36,12 +36,13 @@ mod voters;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_wire::{Str, Uuid};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -70,6 +71,8 @@ const TRANSFORM_GROUP: usize = IDLE_GROUP + 3;
 
 /// How many groups without members commit offsets.
 const STANDALONE_GROUPS: usize = 3;
+
+const CREATIONS_MAX: usize = 16;
 
 const PENDING_SHRINK: &str = "pending-shrink";
 
@@ -105,6 +108,8 @@ struct Shared {
     support: OnceLock<Support>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
+    /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
+    creations: Semaphore,
 }
 
 impl Shared {
@@ -261,6 +266,7 @@ fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Par
 impl Workload for Kafka {
     type Op = Op;
 
+    const TIME: Duration = Duration::from_secs(65);
     const CLUSTERS_PER_CORE: usize = 3;
     const SIMULATED_CLUSTERS: u32 = 3;
 
@@ -363,6 +369,7 @@ impl Workload for Kafka {
             has_strict_offsets: AtomicBool::new(false),
             support: OnceLock::new(),
             faults: Notify::new(),
+            creations: Semaphore::new(CREATIONS_MAX),
         };
         let mut kafka = Self {
             shared: Arc::new(shared),

@@ -96,6 +96,7 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
 impl Workload for ZooKeeper {
     type Op = Op;
 
+    const TIME: Duration = Duration::from_secs(80);
     const CLUSTERS_PER_CORE: usize = 4;
     const SIMULATED_CLUSTERS: u32 = 1;
 

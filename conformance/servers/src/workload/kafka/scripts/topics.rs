@@ -1,5 +1,7 @@
 //! Scripts that create, extend, configure and delete topics.
 
+use std::sync::Arc;
+
 use highwater_wire::messages::create_partitions::request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -84,6 +86,9 @@ impl Script {
 
     /// Returns once each node lists the topic.
     pub(super) async fn create_as(&mut self, topic: CreatableTopic) -> Step {
+        let shared = Arc::clone(&self.client.shared);
+        self.attempt.note_wait("other scripts to create their topics".to_owned())?;
+        let _permit = shared.creations.acquire().await;
         let id = self.begin_topic(topic).await?;
         for node in self.client.shared.context.nodes() {
             eventually!(
