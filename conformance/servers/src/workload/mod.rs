@@ -15,6 +15,7 @@ mod deadline;
 mod kafka;
 mod left_out;
 mod nemesis;
+mod own_rule;
 mod recorder;
 mod round;
 mod rounds;

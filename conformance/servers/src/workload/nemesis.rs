@@ -10,6 +10,7 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
+use super::own_rule::OwnRule;
 use super::servers::Servers;
 use super::throttle::Throttle;
 use super::{Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
@@ -277,12 +278,25 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Sets a rule for single messages, in the text form of `highwater-proxy`. It lasts until [`release`](Self::release).
     pub(super) fn add_rule(&mut self, text: &str) -> Result<(), Stop> {
+        let rule = self.record_rule(text)?;
+        self.rule = self.messages.as_ref().map(|messages| messages.add(rule));
+        Ok(())
+    }
+
+    /// Like [`Self::add_rule`], for a rule that must end before the others.
+    pub(super) fn add_own_rule(&mut self, text: &str) -> Result<OwnRule, Stop> {
+        let messages =
+            self.messages().ok_or_else(|| Stop::Inconclusive(format!("no proxies for {text:?}")))?;
+        Ok(OwnRule::new(messages, self.record_rule(text)?))
+    }
+
+    /// Writes a rule into the history, for a caller that sets it itself.
+    pub(super) fn record_rule(&self, text: &str) -> Result<Rule, Stop> {
         let rule: Rule = text
             .parse()
             .map_err(|error| Stop::Inconclusive(format!("the suite's rule {text:?}: {error}")))?;
         self.record_text(Action::Rule, Some(rule.to_string()));
-        self.rule = self.messages.as_ref().map(|messages| messages.add(rule));
-        Ok(())
+        Ok(rule)
     }
 
     /// Waits until the last rule has matched, for at most `limit`. Returns the message's sender and receiver, if they are nodes.

@@ -35,7 +35,7 @@ const SIZES: [(usize, usize); 12] =
 /// How long the clients may take to succeed for the first time, before the faults begin anyway.
 const WARM_UP: Duration = Duration::from_secs(30);
 
-/// How much longer than its faults a round may take.
+/// How much longer than its faults a round may take, at full speed.
 const OVERTIME: Duration = Duration::from_secs(600);
 
 /// What to run.
@@ -141,8 +141,13 @@ pub(super) fn play<W: Workload>(
         slowdown: round.slowdown,
     };
     let recorder = context.recorder.clone();
-    let mut nemesis =
-        Nemesis::new(context.clone(), nodes, can, goes_on, Instant::now() + round.time + OVERTIME);
+    let mut nemesis = Nemesis::new(
+        context.clone(),
+        nodes,
+        can,
+        goes_on,
+        Instant::now() + round.time + OVERTIME * round.slowdown,
+    );
     let mut inconclusive = None;
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
         Err(Stop::Violated(requirement, found)) => {

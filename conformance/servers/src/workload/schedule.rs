@@ -137,6 +137,15 @@ pub(super) async fn run<W: Workload>(
         .iter()
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
     let has_own = size >= 3 && nemesis.has_proxies() && nemesis.can(Processes);
+    let need = "a cluster of three nodes that have proxies and can be killed is needed";
+    for name in W::OWN_SEQUENCES.iter().map(|(name, _)| name).filter(|_| !has_own) {
+        statuses.record_sequence(name, Some(need.to_owned()));
+    }
+    for name in ["messages", "unheard-follower"] {
+        let has_proxies = size > 1 && nemesis.has_proxies();
+        let need = "a cluster of several nodes that have proxies is needed";
+        statuses.record_sequence(name, (!has_proxies).then(|| need.to_owned()));
+    }
     let own =
         W::OWN_SEQUENCES.iter().filter(|_| has_own).map(|&(name, weight)| (Sequence::Own(name), weight));
     let possible = possible.map(|&(sequence, _, _, weight)| (sequence, weight)).chain(own);

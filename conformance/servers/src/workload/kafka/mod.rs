@@ -75,6 +75,7 @@ const STANDALONE_GROUPS: usize = 3;
 const CREATIONS_MAX: usize = 16;
 
 const PENDING_SHRINK: &str = "pending-shrink";
+const UNCONFIRMED_EXPANSION: &str = "unconfirmed-expansion";
 
 const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
@@ -302,7 +303,7 @@ impl Workload for Kafka {
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
-    const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), ("unconfirmed-expansion", 2)];
+    const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
 
     const SLOW_REPLICATION: &str = "delay 80ms all Fetch response to nodes";
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
@@ -433,7 +434,8 @@ impl Workload for Kafka {
     }
 
     async fn inject_own_faults(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        quorum::skip_epoch(self, nemesis).await?;
+        let completed = quorum::skip_epoch(self, nemesis).await?;
+        self.shared.context.statuses.record_sequence("skipped-epoch", completed.err());
         shutdown::run(self, nemesis).await
     }
 
@@ -445,7 +447,8 @@ impl Workload for Kafka {
     ) -> Result<Completed, Stop> {
         match name {
             PENDING_SHRINK => isr_changes::pending_shrink(self, nemesis).await,
-            _ => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
+            UNCONFIRMED_EXPANSION => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
+            _ => Err(Stop::Inconclusive(format!("the suite has no sequence {name}"))),
         }
     }
 

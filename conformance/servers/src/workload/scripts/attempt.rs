@@ -1,18 +1,25 @@
 //! One attempt at a script: how far it has come, and how it compares responses.
 
 use std::fmt::Debug;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
-use highwater_proxy::{Messages, RuleId};
+use highwater_proxy::Messages;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
+use crate::workload::own_rule::OwnRule;
 use crate::workload::recorder::lock;
-use crate::workload::schedule::MATCH;
 
 const RETRY: Duration = Duration::from_millis(100);
+
+/// How the wait for a response ends, in [`Attempt::note_wait`].
+const NO_RESPONSE: &str = ": no response";
 
 /// How many characters of a response a report shows.
 const SHOWN_MAX: usize = 300;
@@ -60,22 +67,6 @@ pub(in crate::workload) struct Roles {
     pub(in crate::workload) isolated: Node,
     pub(in crate::workload) lagging: Node,
     pub(in crate::workload) spare: Node,
-}
-
-/// A script's own rule for messages. Dropping it delivers what it has held.
-pub(in crate::workload) struct OwnRule(Messages, RuleId);
-
-impl OwnRule {
-    /// Waits until it has matched. Returns `false` if no such message passes the proxies in time.
-    pub(in crate::workload) async fn matches(&self) -> bool {
-        matches!(timeout(MATCH, self.0.until_matched(self.1)).await, Ok(Some(_)))
-    }
-}
-
-impl Drop for OwnRule {
-    fn drop(&mut self) {
-        self.0.remove(self.1);
-    }
 }
 
 /// Why a script ends early.
@@ -136,8 +127,24 @@ pub(in crate::workload) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn finish(&self, end: Step) {
+    /// Runs a script. Its steps index the lists of responses, so a panic means that one was too short.
+    pub(super) async fn run(&self, script: impl Future<Output = Step>) -> Step {
+        let mut script = pin!(script);
+        let end = poll_fn(|context| {
+            catch_unwind(AssertUnwindSafe(|| script.as_mut().poll(context))).unwrap_or_else(|panic| {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                let cause = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+                let request = lock(&self.progress).waits_for.replace(NO_RESPONSE, "");
+                let found = format!("a response that the script cannot use ({cause})");
+                Poll::Ready(Err(End::Wrong { step: format!("after {request}"), found }))
+            })
+        });
+        let end = end.await;
         self.end_deadline();
+        end
+    }
+
+    pub(super) fn finish(&self, end: Step) {
         lock(&self.progress).end.get_or_insert(end);
     }
 
@@ -166,11 +173,10 @@ impl Attempt {
     pub(in crate::workload) fn add_rule(&self, text: &str) -> Step<OwnRule> {
         let messages = self.messages.clone();
         let messages = messages.ok_or_else(|| End::Unsupported("the nodes have no proxies".to_owned()))?;
-        let id = messages.add(text.parse().expect("a script's rule is valid"));
-        Ok(OwnRule(messages, id))
+        Ok(OwnRule::new(messages, text.parse().expect("a script's rule is valid")))
     }
 
-    /// One whose requests go on after this one has been given up, to undo what would keep the cluster from recovering.
+    /// One whose requests go on after this one has been given up.
     pub(in crate::workload) fn for_cleanup(&self) -> Self {
         Self { progress: Arc::default(), ..self.clone() }
     }
@@ -276,10 +282,26 @@ mod tests {
         found
     }
 
+    fn attempt() -> Attempt {
+        let (progress, lost, stage) = (Arc::default(), Arc::default(), watch::channel(Stage::Healthy).1);
+        Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1 }
+    }
+
+    #[tokio::test]
+    async fn list_that_is_too_short_is_a_wrong_response() {
+        let (attempt, partitions) = (attempt(), Vec::<i32>::new());
+        let script = async {
+            attempt.note_wait("Metadata for a topic: no response".to_owned())?;
+            same("the leader", partitions[0], 1)
+        };
+        let Err(End::Wrong { step, found }) = attempt.run(script).await else { panic!("it must fail") };
+        assert_eq!(step, "after Metadata for a topic");
+        assert!(found.contains("the len is 0"), "{found}");
+    }
+
     #[test]
     fn cleanup_goes_on_after_its_script_was_given_up() {
-        let (progress, lost, stage) = (Arc::default(), Arc::default(), watch::channel(Stage::Healthy).1);
-        let attempt = Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1 };
+        let attempt = attempt();
         attempt.finish(Err(End::Stalled));
         assert!(attempt.note_wait(String::new()).is_err());
         assert!(attempt.for_cleanup().note_wait(String::new()).is_ok());

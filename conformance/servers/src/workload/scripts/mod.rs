@@ -17,8 +17,9 @@ use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
 pub(super) use attempt::{Attempt, End, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
-/// A violation takes the same wrong response this often, or this many waits in vain.
-const WRONG_RESPONSES: usize = 3;
+/// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
+const WRONG_AT_ONE_STEP: usize = 3;
+const WRONG_AT_ANY_STEP: usize = 5;
 const WAITS_IN_VAIN: usize = 2;
 const ATTEMPTS_MAX: usize = 6;
 
@@ -55,6 +56,11 @@ pub(super) trait Scripted: Workload {
 
     /// `name` is for its topics or znodes.
     fn script(&self, name: &str, attempt: Attempt) -> Self::Script;
+
+    /// Called after a script that has ended early. Removes what could keep the cluster from recovering.
+    fn clean_up(_: Self::Script) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 }
 
 /// A script that has not passed yet.
@@ -129,7 +135,8 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             let repeats = script.wrong.iter().filter(|step| Some(*step) == script.wrong.last()).count();
             // The others go on, since the user may have accepted this failure.
             match progress.is_conclusive
-                || repeats == WRONG_RESPONSES
+                || repeats == WRONG_AT_ONE_STEP
+                || script.wrong.len() == WRONG_AT_ANY_STEP
                 || script.waits_in_vain == WAITS_IN_VAIN
             {
                 true => {

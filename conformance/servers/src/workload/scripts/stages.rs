@@ -1,12 +1,13 @@
 //! Runs scripts once, and injects the next fault whenever all of them wait for one.
 
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::attempt::{Progress, Roles};
 use super::{Attempt, End, Pending, Scripted, Stage};
@@ -16,6 +17,9 @@ use crate::workload::{Nemesis, RECOVERS, Stop};
 
 /// How long scripts may go on after an unplanned election. What they wait for may never come.
 const AFTER_ELECTION: Duration = Duration::from_secs(10);
+
+/// How long a stage waits for the cleanup after a script that has failed.
+const CLEANUP: Duration = Duration::from_secs(3);
 
 struct Stages<'a, 'n, W: Scripted> {
     workload: &'a W,
@@ -48,7 +52,22 @@ pub(super) async fn play<W: Scripted>(
             slowdown: context.slowdown,
         };
         let (mut script, body) = (workload.script(&name, attempt.clone()), one.body);
-        tasks.push(context.statuses.spawn(&name, async move { attempt.finish(body(&mut script).await) }));
+        let task = async move {
+            let end = attempt.run(body(&mut script)).await;
+            let has_failed = end.is_err();
+            let mut cleanup = pin!(async move {
+                if has_failed {
+                    W::clean_up(script).await;
+                }
+            });
+            // It comes before the next fault, unless this stage does not let it finish.
+            let is_clean = timeout(CLEANUP * attempt.slowdown, &mut cleanup).await.is_ok();
+            attempt.finish(end);
+            if !is_clean {
+                cleanup.await;
+            }
+        };
+        tasks.push(context.statuses.spawn(&name, task));
     }
     stages.enter(Stage::Healthy, None).await?;
     if let Some(roles) = roles {

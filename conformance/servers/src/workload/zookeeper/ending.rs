@@ -5,13 +5,13 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
-use highwater_proxy::Rule;
 use tokio::time::sleep;
 
 use super::requests::{on, sync, with_stat};
 use super::session::Reply;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
 use crate::workload::Requirement;
+use crate::workload::own_rule::OwnRule;
 
 /// How many reads are in flight at once.
 const BATCH: usize = 64;
@@ -33,10 +33,6 @@ const EXPIRES: Requirement = (
 
 /// A znode, and the session that owns it.
 type Znode = (String, i64);
-
-fn held_acks() -> Rule {
-    "hold all ACK".parse().expect("the rule is valid")
-}
 
 fn owner(reply: &Reply) -> Option<i64> {
     reply.op.call()?.stat.as_ref()?.ephemeral_owner
@@ -118,15 +114,17 @@ impl ZooKeeper {
         let Some(leader) = self.leaders().into_values().next() else { return Ok(()) };
         let mut path = String::new();
         let messages = nemesis.messages();
+        let held =
+            messages.map(|messages| Ok((messages, nemesis.record_rule("hold all ACK")?))).transpose()?;
         let write = async || {
             let writes;
             (path, writes) = self.requests.large_updates();
             // Opening a session is a write too.
             self.session.call_on(leader, vec![sync()]).await?;
-            let rule = messages.as_ref().map(|messages| (messages, messages.add(held_acks())));
+            let rule = held.clone().map(|(messages, rule)| OwnRule::new(messages, rule));
             let release = async {
                 sleep(HELD).await;
-                rule.map(|(messages, rule)| messages.remove(rule))
+                drop(rule);
             };
             tokio::join!(self.session.call_on(leader, writes), release).0
         };

@@ -5,14 +5,14 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::connection::Report;
 use super::quorums::BRIEFLY;
 use super::requests::ping;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
 use crate::workload::schedule::{MATCH, rule_for};
-use crate::workload::{FAILS_OVER, RECOVERS};
+use crate::workload::{Completed, FAILS_OVER, RECOVERS};
 
 /// A synchronisation that takes longer than a short `syncLimit`, and far less than `initLimit`.
 const SLOW_SYNCHRONISATION: &str = "delay 2700ms all NEWLEADER";
@@ -31,14 +31,18 @@ const SILENT_CHANGES: u32 = 20;
 impl ZooKeeper {
     /// Returns how many random changes of quorum they stand for.
     pub(super) async fn rejoin(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<u32, Stop> {
-        if self.context.voters < 3 || !nemesis.has_proxies() {
+        let (statuses, is_possible) =
+            (self.context.statuses.clone(), self.context.voters >= 3 && nemesis.has_proxies());
+        let need = "an ensemble with three voters and proxies is needed";
+        statuses.record_sequence("rejoins", (!is_possible).then(|| need.to_owned()));
+        if !is_possible {
             return Ok(0);
         }
-        self.join_waiting_leader(nemesis).await?;
+        statuses.record_sequence("joining-follower", self.join_waiting_leader(nemesis).await?.err());
         self.lose_tail(nemesis, false).await?;
         self.lose_tail(nemesis, true).await?;
         if self.requests.one_in(4) {
-            self.silence_new_leader(nemesis).await?;
+            statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
             return Ok(USUAL_CHANGES + SILENT_CHANGES);
         }
         self.synchronise_slowly(nemesis).await?;
@@ -46,16 +50,16 @@ impl ZooKeeper {
     }
 
     /// A write waits for a follower that is joining. It must commit, although no later proposal follows.
-    async fn join_waiting_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        let (all, Some(messages)) = (nemesis.all(), nemesis.messages()) else { return Ok(()) };
+    async fn join_waiting_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+        let all = nemesis.all();
         for _ in 0..TRIES {
             let leader = self.require_service(nemesis, &all, 1).await?;
             let followers = self.other_voters(leader);
             let joiner = followers[0];
             nemesis.kill(&[joiner])?;
-            let held = messages.add("hold all FOLLOWERINFO".parse().expect("the rule is valid"));
+            let held = nemesis.add_own_rule("hold all FOLLOWERINFO")?;
             nemesis.start(&[joiner])?;
-            let is_held = matches!(timeout(MATCH, messages.until_matched(held)).await, Ok(Some(_)));
+            let is_held = held.matches().await;
             let is_ready = is_held && self.session.call_on(leader, vec![ping()]).await.is_ok();
             for &node in &followers[self.context.voters / 2..] {
                 nemesis.add_rule(&rule_for(Self::STALLED_FOLLOWER, leader, node))?;
@@ -63,7 +67,7 @@ impl ZooKeeper {
             let (address, end) = (self.context.addresses[&joiner].clone(), Instant::now() + PROMPT);
             let join = async {
                 sleep(BRIEFLY).await;
-                messages.remove(held);
+                drop(held);
                 while Instant::now() < end && Report::of(&address).await.is_err() {
                     sleep(BRIEFLY / 4).await;
                 }
@@ -73,7 +77,11 @@ impl ZooKeeper {
             let (written, is_prompt) = tokio::join!(write, join);
             nemesis.release();
             if written.is_ok() || !is_ready || !is_prompt {
-                return self.require_service(nemesis, &all, 0).await.map(drop);
+                self.require_service(nemesis, &all, 0).await?;
+                let is_judged = is_ready && written.is_ok();
+                return Ok(is_judged
+                    .then_some(())
+                    .ok_or_else(|| "the follower joined too slowly".to_owned()));
             }
         }
         let found =
@@ -132,12 +140,13 @@ impl ZooKeeper {
     }
 
     /// The servers that are joining a leader must give it up if it falls silent.
-    async fn silence_new_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    async fn silence_new_leader(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
         let all = nemesis.all();
         nemesis.kill(&all)?;
         nemesis.add_rule(self.requests.pick(&SILENCES))?;
         nemesis.start(&all)?;
-        if let Some(&[leader, _]) = nemesis.await_match(MATCH).await.as_deref() {
+        let ends = nemesis.await_match(MATCH).await;
+        if let Some(&[leader, _]) = ends.as_deref() {
             // The other servers get as far.
             nemesis.sleep(BRIEFLY).await?;
             // A proxy ends the connections of a cut link after a while, which would free them.
@@ -150,7 +159,9 @@ impl ZooKeeper {
             self.require_service(nemesis, &others, 1).await?;
         }
         nemesis.release();
-        nemesis.repair()
+        nemesis.repair()?;
+        let is_played = ends.is_some_and(|ends| ends.len() == 2);
+        Ok(is_played.then_some(()).ok_or_else(|| "no proxy saw a leader establish its epoch".to_owned()))
     }
 }
 

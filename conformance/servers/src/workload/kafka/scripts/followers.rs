@@ -43,12 +43,12 @@ pub(super) async fn follower_pace(s: &mut Script) -> Step {
     let nodes = [spare, lagging];
     tokio::try_join!(s.create_in_sync(&nodes, "1"), slow.create_in_sync(&nodes, "1"))?;
     s.await_stage(Stage::Lagging).await?;
-    let result = fetch_at_two_paces(s, &mut slow, nodes).await;
+    fetch_at_two_paces(s, &mut slow, nodes).await?;
     // The real follower lacks what was committed in its name.
     for s in [s, &mut slow] {
-        s.for_cleanup().ok("a topic", s.delete_topic()).await?;
+        s.ok("a topic", s.delete_topic()).await?;
     }
-    result
+    Ok(())
 }
 
 async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower]: [Node; 2]) -> Step {

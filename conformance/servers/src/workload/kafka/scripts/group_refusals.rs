@@ -9,7 +9,7 @@ use highwater_wire::messages::{
 use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::requests::Request;
-use super::script::Script;
+use super::script::{Script, needs};
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Stage, Step, same};
 
@@ -58,9 +58,7 @@ pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
     same("the offset of the empty group id", found, vec![(0, 2, 0, "m".to_owned())])?;
     unnamed.gets("the empty group id", unnamed.delete_offset(), ErrorCode::INVALID_GROUP_ID).await?;
     unnamed.ok("the empty group id", unnamed.delete_group()).await?;
-    if !s.client.shared.support().consumer_protocol {
-        return Ok(());
-    }
+    needs(s.client.shared.support().consumer_protocol, "ConsumerGroupHeartbeat")?;
     all_refuse(s, "the empty group id", describe(&unnamed), ErrorCode::INVALID_GROUP_ID).await?;
     let new = Consumer::new(s, "new");
     for blank in ["", " "] {

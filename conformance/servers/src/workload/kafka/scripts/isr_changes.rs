@@ -73,10 +73,9 @@ pub(super) async fn pending_expansion(s: &mut Script) -> Step {
     s.create_in_sync(&[spare], "2").await?;
     s.await_stage(Stage::Lagging).await?;
     s.add_follower([spare, lagging]).await?;
-    let result = join_from_behind(s, lagging).await;
+    join_from_behind(s, lagging).await?;
     // The real follower lacks what was committed in its name.
-    s.for_cleanup().ok("a topic", s.delete_topic()).await?;
-    result
+    s.ok("a topic", s.delete_topic()).await
 }
 
 async fn join_from_behind(s: &mut Script, follower: Node) -> Step {

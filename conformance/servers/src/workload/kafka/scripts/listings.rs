@@ -100,7 +100,7 @@ pub(super) async fn metadata_versions(s: &mut Script) -> Step {
     s.create_ring(2, &[]).await?;
     s.compare_listings(s.client.shared.context.nodes()[0]).await?;
     s.await_stage(Stage::NodeLost).await?;
-    let Ok(gone) = s.attempt.lost() else { return Ok(()) };
+    let gone = s.attempt.lost()?;
     let ([lost, next, _], count) = (s.await_loss().await?, s.broker_ids().len() as i32);
     s.ok("a partition on a lost broker", s.extend(count + 1, Some(vec![lost, next]))).await?;
     let index = std::mem::replace(&mut s.partition.index, count);

@@ -172,6 +172,10 @@ impl Scripted for Kafka {
     fn script(&self, name: &str, attempt: Attempt) -> Script {
         Script::new(self.client("script"), name, attempt)
     }
+
+    async fn clean_up(script: Script) {
+        script.delete_own_topics().await;
+    }
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

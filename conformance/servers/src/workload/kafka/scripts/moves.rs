@@ -31,27 +31,23 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step 
         (s.other("unlisted"), format!("1:{},1:{},0:{UNKNOWN_BROKER}", ids[0], ids[2]));
     unlisted.create_replicas(&[spare], &[(&replicas, &others)]).await?;
     unlisted.append(unlisted.produce_one("k"), 0).await?;
-    let throttled = async {
-        for node in nodes {
-            s.set_on_brokers(Some(node), &rate, Some("1")).await?;
-        }
-        s.create_segmented_on(Some(&nodes[..2]), &[(MIN_ISR, "2"), (&replicas, &list)]).await?;
-        for offset in 0..10 {
-            s.append(s.produce_one("k"), offset).await?;
-        }
-        s.attempt.set_deadline(QUOTA_WINDOW_MS);
-        s.ok("a third replica", s.reassign(Some(&ids))).await?;
-        unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
-        sleep_ms(1000).await;
-        same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)?;
-        unlisted.await_isr(&[spare, lagging]).await
+    for node in nodes {
+        s.set_on_brokers(Some(node), &rate, Some("1")).await?;
     }
-    .await;
+    s.create_segmented_on(Some(&nodes[..2]), &[(MIN_ISR, "2"), (&replicas, &list)]).await?;
+    for offset in 0..10 {
+        s.append(s.produce_one("k"), offset).await?;
+    }
+    s.attempt.set_deadline(QUOTA_WINDOW_MS);
+    s.ok("a third replica", s.reassign(Some(&ids))).await?;
+    unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
+    sleep_ms(1000).await;
+    same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)?;
+    unlisted.await_isr(&[spare, lagging]).await?;
     s.attempt.end_deadline();
     for node in nodes {
-        s.for_cleanup().set_on_brokers(Some(node), &rate, None).await?;
+        s.set_on_brokers(Some(node), &rate, None).await?;
     }
-    throttled?;
     s.await_isr(&nodes).await
 }
 

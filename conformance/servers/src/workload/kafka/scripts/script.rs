@@ -1,6 +1,7 @@
 //! Routes and retries the requests of a script.
 
 use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
@@ -10,9 +11,10 @@ use super::requests::{Request, To};
 use crate::workload::kafka::client::{Client, Failure};
 use crate::workload::kafka::commits::{TRANSACTION_KEY, coordinator, find_coordinator};
 use crate::workload::kafka::topics::{Partition, Policy};
+use crate::workload::recorder::lock;
 use crate::workload::scripts::{Attempt, End, Stage, Step, wrong};
 
-/// A timeout that outlasts the round. Only the nemesis knows how slow the machine is, so it limits all waits.
+/// A timeout that outlasts the scripts. Only the nemesis knows how slow the machine is, so it limits all waits.
 pub(super) const LONG_MS: i32 = 850_000;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
@@ -30,6 +32,8 @@ pub(in crate::workload) struct Script {
     pub(super) version: Option<i16>,
     pub(super) node: Option<Node>,
     pub(super) attempt: Attempt,
+    /// The topics that it and its forks have created.
+    pub(super) topics: Arc<Mutex<Vec<(Str, Uuid)>>>,
 }
 
 pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
@@ -46,14 +50,22 @@ pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
 impl Script {
     pub(super) fn new(client: Client, name: &str, attempt: Attempt) -> Self {
         let partition = Partition::new(name, 0, Uuid::default(), 0, Policy::Nothing);
-        Self { client, name: name.into(), partition, version: None, node: None, attempt }
+        Self {
+            client,
+            name: name.into(),
+            partition,
+            version: None,
+            node: None,
+            attempt,
+            topics: Arc::default(),
+        }
     }
 
     /// The same script on other connections, for a request that waits.
     pub(super) fn fork(&mut self) -> Self {
         let client = Client::new(&self.client.name, &self.client.shared, self.client.rng.fork());
         let new = Self::new(client, &self.name, self.attempt.clone());
-        Self { partition: self.partition.clone(), ..new }
+        Self { partition: self.partition.clone(), topics: Arc::clone(&self.topics), ..new }
     }
 
     /// A fork with another name, and the same partition until it creates a topic.
@@ -61,9 +73,15 @@ impl Script {
         Self { name: format!("{}-{suffix}", self.name).as_str().into(), ..self.fork() }
     }
 
-    /// A fork that can send requests even if the script has been given up.
-    pub(super) fn for_cleanup(&mut self) -> Self {
-        Self { attempt: self.attempt.for_cleanup(), ..self.fork() }
+    /// A script that ends early may leave a replica that is throttled, or that lacks what was committed in its name.
+    pub(super) async fn delete_own_topics(mut self) {
+        let topics = std::mem::take(&mut *lock(&self.topics));
+        let mut s = Self { attempt: self.attempt.for_cleanup(), ..self.fork() };
+        for (name, id) in topics {
+            (s.name, s.partition.id) = (name, id);
+            // The script may have deleted it. If it stays and does harm, the next wait for recovery says so.
+            drop(s.whole("the topic of a script that has ended", s.delete_topic()).await);
+        }
     }
 
     /// Leaves the script out unless the nodes were given this setting.
