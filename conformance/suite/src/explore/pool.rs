@@ -1,15 +1,15 @@
 //! Plays jobs on several threads, each with its own builder, and returns the results in job order.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::domain::{Domain, Job, Run};
+use super::runner::Runner;
 use crate::play::{Verdict, caught_outside_steps};
-use crate::suite::{Known, Observer, Options, Target, timing};
-use crate::targets::{Builder, Capability};
+use crate::suite::{Known, Target, timing};
+use crate::targets::Builder;
 
 /// The threads of one search.
 pub(super) struct Pool<'a> {
@@ -21,20 +21,14 @@ pub(super) struct Pool<'a> {
 }
 
 /// Starts the threads, passes them to `search`, and stops them afterwards.
-pub(super) fn with<T>(
-    domain: &dyn Domain,
-    target: &Target,
-    can: &BTreeSet<Capability>,
-    options: &Options,
-    known: &Known,
-    observer: &dyn Observer,
-    search: impl FnOnce(&Pool<'_>) -> T,
-) -> T {
+pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnOnce(&Pool<'_>) -> T) -> T {
+    let Runner { target, options, observer, threads, .. } = *runner;
+    let (can, known) = (&runner.can, &runner.plan.known);
     let (jobs, waiting) = channel::<(usize, Job, Instant)>();
     let (done, runs) = channel();
     let (waiting, failed) = (&Mutex::new(waiting), &AtomicUsize::new(usize::MAX));
     std::thread::scope(|scope| {
-        for _ in 0..target.threads(options.threads) {
+        for _ in 0..threads {
             let done = done.clone();
             scope.spawn(move || {
                 let mut builder = None;

@@ -1,6 +1,8 @@
 //! Runs the parts of a plan, and divides the time among them.
 
 use std::collections::BTreeSet;
+use std::panic::resume_unwind;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
@@ -14,7 +16,7 @@ use super::search::{BATCH, Search, Tally};
 use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
-use crate::results::Verdict;
+use crate::results::{CaseReport, Verdict};
 use crate::scenario::{Scenario, ScenarioKind};
 use crate::suite::{Observer, Options, Target};
 use crate::targets::Capability;
@@ -35,6 +37,9 @@ const LIVE_RUNS: usize = 12;
 const SIMULATED_RUNS: usize = 300;
 /// The minimum `--search-time` that includes the long schedule.
 const LONG_SCHEDULE_FROM: Duration = Duration::from_secs(60);
+/// How many clusters play the default schedules beside a workload, if at least this many may run at once.
+const SEARCHES_BESIDE: usize = 2;
+const BESIDE_FROM: usize = 8;
 /// Cap on time budgets, so that a deadline never overflows.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -60,47 +65,44 @@ pub fn run(
     let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
     let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
-    let runner =
-        Runner { target, plan, options, observer, name, can, searched, is_live, is_simulated, is_dynamic };
+    let (threads, is_violated) = (target.threads(options.threads), &AtomicBool::new(false));
+    let runner = Runner {
+        target,
+        plan,
+        options,
+        observer,
+        threads,
+        is_violated,
+        name,
+        can,
+        searched,
+        is_live,
+        is_simulated,
+        is_dynamic,
+    };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
-        if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
+        if !runner.has_failed_fast() {
             let case = runner.fuzz(part, core, runs)?;
             // Few targets can be fuzzed, so report the skip only if the part was requested by name.
             if case.verdict != Verdict::Skip || plan.parts != PARTS {
-                observer.explored(&case);
-                explored.cases.push(case);
+                explored.cases.push(runner.announce(case));
             }
         }
     }
-    let workloads: Vec<&Part> = plan.parts.iter().filter(|part| part.is_workload()).collect();
-    let mut skipped = Vec::new();
-    for part in &workloads {
-        if options.fail_fast && explored.cases.iter().any(|case| case.violates) {
-            break;
-        }
-        let case = runner.workload(part)?;
-        observer.explored(&case);
-        if case.verdict == Verdict::Skip { &mut skipped } else { &mut explored.cases }.push(case);
-    }
-    // A builder has at most one of the two protocols, so report a skip only if nothing else was requested.
-    if skipped.len() == plan.parts.len() || target.workload.is_some() {
-        explored.cases.append(&mut skipped);
-    }
-    // The verdict of a default run must not depend on how busy the machine is.
-    let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
-    let kinds: BTreeSet<Kind> =
-        plan.parts.iter().filter(|part| part.plays_scenarios()).map(Part::kind).collect();
-    let is_searchable = |kind: Kind| runner.heads(kind).is_ok();
-    for kind in &kinds {
-        let later = kinds.iter().filter(|other| *other > kind && is_searchable(**other));
-        // A kind that the target lacks gets no share. Its tests must be reported as skipped, not as out of time.
-        let deadline = if is_searchable(*kind) {
-            share(end, 1, 1 + later.count() as u32)
-        } else {
-            Instant::now() + CENTURY
-        };
-        runner.explore(*kind, deadline, &mut explored)?;
-    }
+    let workloads = if runner.searches_beside_workload() {
+        let [searcher, worker] =
+            [SEARCHES_BESIDE, threads - SEARCHES_BESIDE].map(|threads| Runner { threads, ..runner.clone() });
+        std::thread::scope(|scope| {
+            let searches = scope.spawn(|| searcher.searches(&mut explored));
+            let workloads = worker.workloads();
+            searches.join().unwrap_or_else(|panic| resume_unwind(panic)).and(workloads)
+        })?
+    } else {
+        let workloads = runner.workloads()?;
+        runner.searches(&mut explored)?;
+        workloads
+    };
+    explored.cases.extend(workloads);
     explored.cases.sort_by_key(|case| PARTS.iter().position(|part| part.id == case.id));
     Ok(explored)
 }
@@ -111,14 +113,19 @@ fn share(end: Instant, parts: u32, whole: u32) -> Instant {
     now + end.saturating_duration_since(now) / whole * parts
 }
 
+#[derive(Clone)]
 pub(super) struct Runner<'a> {
     pub(super) target: &'a Target,
     pub(super) plan: &'a Plan,
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
+    /// How many systems it may run at once.
+    pub(super) threads: usize,
+    /// Whether any part has found a violation.
+    is_violated: &'a AtomicBool,
     /// The target's own name, as in the skips of the written cases.
     pub(super) name: String,
-    can: BTreeSet<Capability>,
+    pub(super) can: BTreeSet<Capability>,
     /// The capabilities that the search uses.
     searched: BTreeSet<Capability>,
     /// Whether the target supports only the live level.
@@ -130,6 +137,58 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
+    /// Tells the observer and the other parts that a part has finished.
+    fn announce(&self, case: CaseReport) -> CaseReport {
+        self.is_violated.fetch_or(case.violates, Relaxed);
+        self.observer.explored(&case);
+        case
+    }
+
+    fn has_failed_fast(&self) -> bool {
+        self.options.fail_fast && self.is_violated.load(Relaxed)
+    }
+
+    /// The few default schedules on real processes mostly wait, and would leave the machine idle.
+    fn searches_beside_workload(&self) -> bool {
+        let Plan { parts, time, schedules, corpus, .. } = self.plan;
+        let is_default = time.is_none() && schedules.is_none() && corpus.is_empty();
+        let has_both = parts.iter().any(Part::is_workload) && parts.iter().any(Part::plays_scenarios);
+        is_default && has_both && self.target.starts_processes && self.threads >= BESIDE_FROM
+    }
+
+    fn workloads(&self) -> Result<Vec<CaseReport>, String> {
+        let (mut cases, mut skipped) = (Vec::new(), Vec::new());
+        for part in self.plan.parts.iter().filter(|part| part.is_workload() && !self.has_failed_fast()) {
+            let case = self.announce(self.workload(part)?);
+            if case.verdict == Verdict::Skip { &mut skipped } else { &mut cases }.push(case);
+        }
+        // A builder has at most one of the two protocols, so report a skip only if nothing else was requested.
+        if skipped.len() == self.plan.parts.len() || self.target.workload.is_some() {
+            cases.append(&mut skipped);
+        }
+        Ok(cases)
+    }
+
+    /// Plays the generated tests and the searches.
+    fn searches(&self, explored: &mut Explored) -> Result<(), String> {
+        // The verdict of a default run must not depend on how busy the machine is.
+        let end = Instant::now() + self.plan.time.unwrap_or(CENTURY).min(CENTURY);
+        let kinds: BTreeSet<Kind> =
+            self.plan.parts.iter().filter(|part| part.plays_scenarios()).map(Part::kind).collect();
+        let is_searchable = |kind: Kind| self.heads(kind).is_ok();
+        for kind in &kinds {
+            let later = kinds.iter().filter(|other| *other > kind && is_searchable(**other));
+            // A kind that the target lacks gets no share. Its tests must be reported as skipped, not as out of time.
+            let deadline = if is_searchable(*kind) {
+                share(end, 1, 1 + later.count() as u32)
+            } else {
+                Instant::now() + CENTURY
+            };
+            self.explore(*kind, deadline, explored)?;
+        }
+        Ok(())
+    }
+
     /// Plays the parts for one kind of system. The search starts from what the generated tests reached.
     fn explore(&self, kind: Kind, end: Instant, explored: &mut Explored) -> Result<(), String> {
         let parts: Vec<Part> = self
@@ -144,25 +203,23 @@ impl Runner<'_> {
         let mut archive = Archive::default();
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
-            if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
+            if self.has_failed_fast() {
                 explored.cases.push(self.unfinished(part, "not started: an earlier case failed"));
                 continue;
             }
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
-            let Self { target, options, plan, observer, .. } = *self;
-            let mut done =
-                pool::with(kind.domain(), target, &self.can, options, &plan.known, observer, |pool| {
-                    let (id, archive) = (part.id, &mut archive);
-                    let mut search =
-                        Search { id, pool, observer, archive, deadline, tally: Tally::default() };
-                    let title = match part.model() {
-                        Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
-                        None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
-                        None => self.search(&mut search, kind, &mut explored.corpus),
-                    };
-                    self.conclude(pool, part, title, search.tally)
-                });
+            let observer = self.observer;
+            let mut done = pool::with(kind.domain(), self, |pool| {
+                let (id, archive) = (part.id, &mut archive);
+                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                let title = match part.model() {
+                    Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
+                    None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
+                    None => self.search(&mut search, kind, &mut explored.corpus),
+                };
+                self.conclude(pool, part, title, search.tally)
+            });
             seen.append(&mut done.tally.classes);
             if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
                 models.push((explored.cases.len(), model, set.classes));
@@ -172,9 +229,7 @@ impl Runner<'_> {
                 explored.corpus.retain(|kept| kept.to_string() != text);
                 explored.corpus.insert(0, failing.clone());
             }
-            let case = self.report(part, &done, began.elapsed());
-            self.observer.explored(&case);
-            explored.cases.push(case);
+            explored.cases.push(self.announce(self.report(part, &done, began.elapsed())));
         }
         for (place, model, classes) in models {
             let (reached, missed) = classes.into_iter().partition(|class| seen.contains(class));

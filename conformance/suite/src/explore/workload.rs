@@ -51,7 +51,7 @@ impl Runner<'_> {
         let request = WorkloadRequest {
             options: &self.plan.workload,
             seed: self.options.seed,
-            at_once: self.target.threads(self.options.threads),
+            at_once: self.threads,
             observer: &watch,
         };
         let result = match self.target.workload {
