@@ -117,7 +117,7 @@ impl Builder for ReferenceCluster {
             NoStage::Violated(violation) => violated(violation),
             NoStage::Flaw(unknown) => Fault::Broken(unknown.to_string()),
         })?;
-        let watch = Arc::new(Mutex::new(Watch::new(stage_setup.unclean)));
+        let watch = Arc::new(Mutex::new(Watch::default()));
         stage.monitor(watch.clone());
         Ok(Box::new(Cluster {
             stage,

@@ -150,7 +150,7 @@ impl CoreCopy<'_> {
     fn has_left(&self, was_unregistered: bool) -> Check {
         let image = self.core.image();
         Departure { broker: self.id, was_unregistered, image }.check()?;
-        self.partitions().iter().try_for_each(|state| Isr { image, state, restarted: &[] }.check())
+        self.partitions().iter().try_for_each(|state| Isr { image, state }.check())
     }
 
     fn end_all_sessions(&mut self) -> Check {
@@ -222,7 +222,7 @@ fn removes_brokers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     })?;
     let Some(state) = copy.standby.partition(topic, 0) else { return Ok(()) };
     let min_isr = min_isr(&copy.standby, TopicPartition { topic, partition: 0 });
-    Elr { state, min_isr, has_new_min_isr, had_unclean_election: false }.check()
+    Elr { state, min_isr, has_new_min_isr }.check()
 }
 
 fn elects(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {

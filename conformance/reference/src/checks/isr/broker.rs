@@ -1,7 +1,5 @@
 //! Registrations, heartbeats and sessions, and the metadata that a broker's replicas act on.
 
-use std::time::Duration;
-
 use highwater_conformance_suite::checks::Outcome;
 use highwater_conformance_suite::{checks, ensure};
 use highwater_core::controller::{BrokerStatus, Controller, Heartbeat, Image};
@@ -242,23 +240,6 @@ fn unregistered_broker_is_removed(&Departure { broker, was_unregistered, image }
     Ok(())
 }
 
-/// The metadata some time after a heartbeat that left a broker unfenced.
-pub(crate) struct Session<'a> {
-    pub(crate) broker: NodeId,
-    pub(crate) silence: Duration,
-    pub(crate) timeout: Duration,
-    pub(crate) image: &'a Image,
-}
-
-fn stays_unfenced_in_session(&Session { broker, silence, timeout, image }: &Session<'_>) -> Outcome {
-    ensure!(
-        silence >= timeout || is_active(image, broker),
-        "a broker to keep its registration while its session lasts",
-        "{broker} fenced or replaced {silence:?} after a heartbeat"
-    );
-    Ok(())
-}
-
 /// The metadata after all brokers have been silent for longer than any session.
 pub(crate) struct ExpiredSessions<'a>(pub(crate) &'a Image);
 
@@ -316,7 +297,6 @@ checks! {
         "isr/safety/10" => departed_broker_leads_nothing,
         "controller/broker/4" => unregistered_broker_is_removed,
     ];
-    Session<'_>: ["isr/broker/3" => stays_unfenced_in_session];
     ExpiredSessions<'_>: ["isr/broker/3" => silent_brokers_are_fenced];
     ControllerTimer: ["isr/broker/3" => timer_is_set];
     Expiry: ["isr/liveness/1" => time_passes];

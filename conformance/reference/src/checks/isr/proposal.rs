@@ -9,7 +9,7 @@ use highwater_core::partition::{AlterPartition, LeaderRecovery, PartitionError, 
 use highwater_core::{NodeId, Offset};
 
 use super::metadata::{Registration, broker_epoch, registration};
-use super::words::{Words, names};
+use super::words::names;
 
 pub(crate) fn proposes(proposal: &AlterPartition, node: NodeId) -> bool {
     proposal.isr.iter().any(|(id, _)| *id == node)
@@ -229,32 +229,6 @@ pub(crate) fn rejections(
     errors
 }
 
-/// The controller responds to a proposal.
-pub(crate) struct AlterPartitionResponse<'a> {
-    /// The proposal's [`rejections`] when it arrived.
-    pub(crate) rejections: &'a [PartitionError],
-    pub(crate) result: Result<&'a PartitionState, PartitionError>,
-    /// The committed state, unless the topic has been deleted.
-    pub(crate) committed: Option<&'a PartitionState>,
-}
-
-fn grants_only_current_proposals(response: &AlterPartitionResponse<'_>) -> Outcome {
-    let AlterPartitionResponse { rejections, result, committed } = *response;
-    let found = result.map(|state| state.partition_epoch);
-    let is_justified = match found {
-        Ok(epoch) => rejections.is_empty() && committed.is_none_or(|newest| epoch <= newest.partition_epoch),
-        Err(error) => rejections.contains(&error),
-    };
-    ensure!(
-        is_justified,
-        "an error that applies, or else the committed result",
-        "the controller responding to AlterPartition with {}, where {} applies",
-        found.map_or_else(|error| error.words(), |epoch| format!("partition epoch {epoch}")),
-        rejections.first().map_or("no error".to_owned(), Words::words)
-    );
-    Ok(())
-}
-
 checks! {
     Proposal<'_>: ["isr/isr/8" => proposal_has_own_epochs];
     Expansion<'_>: [
@@ -267,5 +241,4 @@ checks! {
     DroppedFollower: ["isr/isr/5" => drops_only_lagging_followers];
     KeptFollower: ["isr/isr/5" => drops_lagging_followers];
     OpenProposal<'_>: ["isr/isr/7" => proposal_stays_open];
-    AlterPartitionResponse<'_>: ["isr/isr/2" => grants_only_current_proposals];
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use highwater_conformance_suite::checks::Observation;
 use highwater_conformance_suite::explore::cluster::class::{Class, Position};
 use highwater_core::batch::RecordBatch;
-use highwater_core::controller::{ControllerRequest, ElectionKind};
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch, PartitionFetched, Role};
 use highwater_core::{Epoch, NodeId, Offset, Token};
 use highwater_node::message::{
@@ -161,9 +160,6 @@ impl Watch {
     }
 
     pub(super) fn client_asks(&mut self, at: &Moment<'_>, token: Token, request: &ClientRequest) {
-        if let ClientRequest::Controller(ControllerRequest::ElectLeaders { kind, .. }) = request {
-            self.decisions.unclean_requests += usize::from(*kind == ElectionKind::Unclean);
-        }
         let Some((id, query)) = self.query(at, request) else { return };
         if let Query::Delete(delete) = query
             && delete.is_valid()

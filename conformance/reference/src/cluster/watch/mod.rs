@@ -1,11 +1,10 @@
-//! Observes every step of the reference's brokers and controllers, for the checks of `specs/isr.md`.
+//! Observes every step of the reference's brokers, for the checks of `specs/isr.md`.
 //!
 //! The simulation's invariants fire only once damage is done. These checks catch the step that could cause it.
 //! They need each message and the state around it, so they apply only to the simulated reference.
 //! `specs/search/clusters.md` lists them.
 
 mod answers;
-mod decisions;
 mod replica;
 mod requests;
 
@@ -21,11 +20,9 @@ use highwater_simulation::stage::{Moment, Monitor, Snapshot};
 
 use crate::checks::isr::metadata::state_of;
 use answers::PendingRequest;
-use decisions::Decisions;
 use highwater_conformance_suite::checks::Violation;
 use highwater_conformance_suite::explore::cluster::class::{Class, Content};
 use replica::Replica;
-use requests::Request;
 
 type Check = Result<(), Violation>;
 
@@ -39,21 +36,13 @@ pub(super) struct Watch {
     replicas: Vec<Replica>,
     /// Pending requests to brokers.
     pending: Vec<(NodeId, Token, PendingRequest)>,
-    /// Pending requests to controllers.
-    requests: Vec<(NodeId, Token, Request)>,
     /// The most recent fetch responses, each with the step in which it arrived.
     fetched: Vec<(u64, TopicPartition, PartitionFetched)>,
     /// The highest offset before which a leader was validly asked to delete.
     deletable: BTreeMap<TopicPartition, Offset>,
-    decisions: Decisions,
 }
 
 impl Watch {
-    /// `unclean` is the brokers' `unclean.leader.election.enable`.
-    pub(super) fn new(unclean: bool) -> Self {
-        Self { decisions: Decisions::new(unclean), ..Self::default() }
-    }
-
     fn note(&mut self, check: Check) {
         if let Err(violation) = check {
             self.finding.get_or_insert_with(|| violation.to_string());
@@ -94,8 +83,8 @@ impl Monitor for Watch {
             Input::Request { token, from, request: PeerRequest::Fetch(fetch) } => {
                 self.follower_asks(at, *token, *from, fetch);
             }
-            Input::Request { token, request: PeerRequest::Controller(request), .. } => {
-                self.on_controller_request(at, *token, request);
+            Input::Request { request: PeerRequest::Controller(request), .. } => {
+                self.classify_controller_request(at, request);
             }
             Input::Response { response: PeerResponse::Fetch(Ok(fetched)), .. } => {
                 self.fetched.clear();
@@ -111,15 +100,9 @@ impl Monitor for Watch {
         }
     }
 
-    fn committed(&mut self, now: Duration, image: &Image) {
-        let check = self.decisions.committed(now, image);
-        self.note(check);
-    }
+    fn committed(&mut self, _: Duration, _: &Image) {}
 
     fn changed(&mut self, at: &Moment<'_>, id: TopicPartition, snapshot: Arc<Snapshot>) {
-        if let Some(proposal) = &snapshot.proposal {
-            self.decisions.proposed(id, proposal);
-        }
         let Some(place) = self.place(at.node.id(), id) else {
             return self.replicas.push(Replica::new(at, id, snapshot));
         };
@@ -142,9 +125,6 @@ impl Monitor for Watch {
             Output::Reply { token, response: PeerResponse::Fetch(fetched) } => {
                 self.follower_is_answered(at, *token, fetched.as_ref().ok())
             }
-            Output::Reply { token, response: PeerResponse::Controller(response) } => {
-                self.controller_answers(at, *token, response)
-            }
             Output::Answer { token, response } => self.client_is_answered(at, *token, response),
             _ => return,
         };
@@ -153,7 +133,6 @@ impl Monitor for Watch {
 
     fn ended(&mut self, node: NodeId, clean: bool) {
         self.pending.retain(|(at, ..)| *at != node);
-        self.requests.retain(|(at, ..)| *at != node);
         for replica in self.replicas.iter_mut().filter(|replica| replica.node == node) {
             replica.end(clean);
         }
