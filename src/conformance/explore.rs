@@ -168,6 +168,9 @@ impl Files {
             (Some(sink), Some(story)) => {
                 sink.write(&svg::render_explained(story, &explanation, &Frame::default()))
             }
+            (Some(sink), None) if shortest.is_some() => {
+                sink.leave("the failure came before any step that can be drawn")
+            }
             (Some(sink), None) => sink.leave("no failure was recorded, so there is nothing to draw"),
             (None, _) => Ok(()),
         }

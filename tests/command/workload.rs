@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Output;
 
 use crate::support::{command, contains, ends, fed, prints, scratch, text, utf8};
 
@@ -11,7 +12,7 @@ const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.prope
 const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
 
 /// Runs the workload on one broker that `script` starts, in `home`. The only faults are kills.
-fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String {
+fn run_on_one_broker(home: &Path, script: &str, flags: &[&str]) -> Output {
     assert!(REFERENCE.contains(START));
     let file = REFERENCE.replace(START, &format!("command = '''{script}'''"));
     fs::write(home.join("mine.toml"), format!("nodes = 1\nfaults = ['kill']\n{file}"))
@@ -26,7 +27,11 @@ fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String
         "--workload-time",
         "1s",
     ]);
-    let output = run.args(flags).current_dir(home).output().expect("the command runs");
+    run.args(flags).current_dir(home).output().expect("the command runs")
+}
+
+fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String {
+    let output = run_on_one_broker(home, script, flags);
     assert_eq!(output.status.code(), Some(code), "{}", text(&output));
     text(&output)
 }
@@ -58,10 +63,31 @@ fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
     let home = scratch("home");
     let once = "mkdir {{dir}}/started 2> /dev/null || { echo my log is corrupt; exit 7; }; exec {{program}} broker {{dir}}/server.properties";
     contains(
-        &on_one_broker(1, &home, once, &[]),
+        &on_one_broker(1, &home, once, &["--svg", "exit.svg"]),
         &["kill n1", "exit status: 7", "my log is corrupt", "clients/recovery/2"],
     );
     assert!(home.join("highwater-kafka-seed-1.jsonl").is_file());
+    let picture = fs::read_to_string(home.join("exit.svg")).expect("a picture");
+    roxmltree::Document::parse(&picture).expect("SVG");
+    contains(&picture, &["is killed", "violates clients/recovery/2"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_hangs_after_a_kill_ends_the_run_and_is_not_left_running() {
+    let home = scratch("home");
+    let pid = home.join("pid");
+    let hangs = format!(
+        "mkdir {{{{dir}}}}/started 2> /dev/null || {{ echo $$ > '{}'; kill -STOP $$; }}; exec {{{{program}}}} broker {{{{dir}}}}/server.properties",
+        pid.display()
+    );
+    let output = run_on_one_broker(&home, &hangs, &[]);
+    // On an overloaded machine the wait gives no verdict.
+    let verdict = if output.status.code() == Some(3) { "overloaded" } else { "clients/recovery/1" };
+    assert!(matches!(output.status.code(), Some(1 | 3)), "{}", text(&output));
+    contains(&text(&output), &["waited", verdict, "highwater-kafka-seed-1.jsonl"]);
+    let pid = fs::read_to_string(pid).expect("a second start");
+    assert!(!Path::new("/proc").join(pid.trim()).exists());
 }
 
 #[test]
@@ -145,4 +171,13 @@ fn slow_cluster_that_elects_a_lagging_replica_fails_a_script() {
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     contains(&text(&output), &["clients/responses/9", "lagging-replica, while a node is cut off"]);
     contains(&text(&output), &["left out: the restart during the scripts"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_counterexample_of_zab_plays_on_real_servers_without_its_flushes() {
+    let scenario = scratch("home").join("C08.scenario");
+    ends(1, &["check", "zab", "--flaw", "C08", "--scenario", utf8(&scenario)]);
+    let printed = ends(0, &["replay", utf8(&scenario), "--target", "coordination-tcp"]);
+    contains(&printed, &["1 pass", "the flushes of real servers cannot be held"]);
 }

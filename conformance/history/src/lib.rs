@@ -102,6 +102,19 @@ impl History {
         findings
     }
 
+    /// A violation that the checks cannot see, such as a wait in vain, with the operations that led up to it at this time.
+    #[doc(hidden)]
+    pub fn anomaly_at(
+        &self,
+        time: operation::Time,
+        clause: &'static str,
+        found: &str,
+        expected: &str,
+    ) -> Anomaly {
+        let operations = with_operations!(self, operations => story::leading_up_to(operations, time));
+        Anomaly { clause, found: found.into(), expected: expected.into(), operations, ..Anomaly::default() }
+    }
+
     /// The operations that show an anomaly, and the faults until the last of them.
     #[must_use]
     pub fn cut(&self, anomaly: &Anomaly) -> Self {

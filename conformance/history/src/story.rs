@@ -10,6 +10,10 @@ use crate::operation::{Action, Fault, Node, Operation, Outcome, Protocol, Time};
 /// How many faults and elections are shown. The cut history has them all.
 const EVENTS_MAX: usize = 14;
 
+/// A failure that no operation shows is drawn with this many of the requests that failed in this time before it.
+const FAILED_MAX: usize = 6;
+const RECENT: Time = 15_000_000;
+
 /// The longest note that a diagram shows in full.
 const NOTE_MAX: usize = 44;
 
@@ -24,6 +28,19 @@ fn last_time<T>(all: &[Operation<T>], anomaly: &Anomaly) -> Time {
 fn in_order<T>(all: &[Operation<T>], positions: impl IntoIterator<Item = usize>) -> Vec<usize> {
     let sorted: BTreeSet<_> = positions.into_iter().map(|at| (all[at].start, at)).collect();
     sorted.into_iter().map(|(_, at)| at).collect()
+}
+
+/// The last request that each node failed in each way before this time, or else the last fault or request.
+pub(crate) fn leading_up_to<T: Protocol>(all: &[Operation<T>], time: Time) -> Vec<usize> {
+    let before = || (0..all.len()).rev().filter(|at| all[*at].start <= time);
+    let (is_fault, mut kinds) = (|at: &usize| all[*at].op.as_fault().is_some(), BTreeSet::new());
+    // A request that still waited at the end has no error.
+    let has_failed = |one: &Operation<T>| !one.is_ok() && one.error.is_some() && one.ended() + RECENT >= time;
+    let failed = before().filter(|at| !is_fault(at) && all[*at].end.is_some() && has_failed(&all[*at]));
+    let mut shown: Vec<usize> =
+        failed.filter(|at| kinds.insert((all[*at].node, &all[*at].error))).take(FAILED_MAX).collect();
+    shown.extend(before().find(is_fault).or(before().next()));
+    shown
 }
 
 pub(crate) fn cut<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> Vec<Operation<T>> {
@@ -211,6 +228,9 @@ pub(crate) fn tell<T: Protocol>(
             }
         }
     }
+    if nodes.is_empty() {
+        nodes.insert(None);
+    }
     let lanes = Lanes { nodes: nodes.into_iter().collect(), clients };
 
     let mut steps: Vec<(Time, Vec<Event>)> = Vec::new();
@@ -239,7 +259,7 @@ pub(crate) fn tell<T: Protocol>(
     if let Some((_, events)) = steps.last_mut() {
         let last = anomaly.operations.iter().map(|at| &all[*at]).max_by_key(|one| one.end);
         events.extend(notes(
-            last.map_or(0, |last| lanes.client(&last.client)),
+            last.filter(|last| last.op.as_fault().is_none()).map_or(0, |last| lanes.client(&last.client)),
             Mark::Expire,
             &format!("violates {}", anomaly.clause),
         ));
@@ -264,5 +284,36 @@ pub(crate) fn tell<T: Protocol>(
         start: lanes.scene(all, &faults, first),
         steps: steps.into_iter().map(step).collect(),
         loop_to: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::History;
+
+    const HISTORY: &str = r#"{"history":"zookeeper","version":1}
+{"client":"old","start":1000000,"end":1000001,"node":2,"outcome":"failed","error":"NoAuth","op":"sync"}
+{"start":30000000,"end":30000001,"outcome":"ok","op":"fault","action":"kill","nodes":[1]}
+{"client":"first","start":31000000,"end":31000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
+{"client":"last","start":32000000,"end":32000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
+{"start":50000000,"end":50000001,"outcome":"ok","op":"fault","action":"start","nodes":[1]}"#;
+
+    #[test]
+    fn wait_in_vain_is_shown_with_the_faults_and_the_last_error_of_each_kind() {
+        let history = History::parse(HISTORY).expect("a history");
+        let listing = history.listing(&history.anomaly_at(33_000_000, "clients/recovery/1", "", ""));
+        let lines: Vec<&str> = listing.lines().collect();
+        assert!(
+            matches!(lines[..], [kill, last] if kill.ends_with("kill n1") && last.contains("last → n2")),
+            "{listing}"
+        );
+    }
+
+    #[test]
+    fn failure_without_a_failed_request_is_drawn_on_a_node() {
+        let history = History::parse(HISTORY).expect("a history");
+        let story = history.story(&history.anomaly_at(60_000_000, "clients/recovery/2", "", ""), "", "");
+        assert_eq!((story.lanes.len(), story.steps.len()), (1, 2));
+        assert!(matches!(story.steps[1].events.last(), Some(highwater_story::Event::Note { lane: 0, .. })));
     }
 }

@@ -17,6 +17,8 @@ struct Recorded<T> {
     operations: Vec<Operation<T>>,
     bytes: usize,
     is_closed: bool,
+    /// The faults after the history has ended.
+    later_faults: Vec<Operation<T>>,
 }
 
 /// Clones share the history.
@@ -41,12 +43,21 @@ impl<T> Recorder<T> {
     pub(super) fn new() -> Self {
         Self {
             origin: event_time(),
-            recorded: Arc::new(Mutex::new(Recorded { operations: Vec::new(), bytes: 0, is_closed: false })),
+            recorded: Arc::new(Mutex::new(Recorded {
+                operations: Vec::new(),
+                bytes: 0,
+                is_closed: false,
+                later_faults: Vec::new(),
+            })),
         }
     }
 
     pub(super) fn now(&self) -> Time {
-        u64::try_from((event_time() - self.origin).as_micros()).unwrap_or(Time::MAX)
+        self.time_of(event_time())
+    }
+
+    pub(super) fn time_of(&self, instant: Instant) -> Time {
+        u64::try_from((instant - self.origin).as_micros()).unwrap_or(Time::MAX)
     }
 
     /// Call this before sending the request.
@@ -63,6 +74,8 @@ impl<T> Recorder<T> {
         if !recorded.is_closed {
             recorded.bytes += OPERATION_BYTES;
             recorded.operations.push(operation);
+        } else if operation.client.is_empty() {
+            recorded.later_faults.push(operation);
         }
     }
 
@@ -85,6 +98,10 @@ impl<T> Recorder<T> {
         let mut operations = std::mem::take(&mut lock(&self.recorded).operations);
         operations.sort_by_key(|operation| operation.start);
         operations
+    }
+
+    pub(super) fn take_later_faults(&self) -> Vec<Operation<T>> {
+        std::mem::take(&mut lock(&self.recorded).later_faults)
     }
 }
 

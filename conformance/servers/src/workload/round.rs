@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_client::Connector;
-use highwater_conformance_history::operation::{Node, Protocol};
+use highwater_conformance_history::operation::{Node, Protocol, Time};
 use highwater_conformance_history::{Anomaly, History};
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
+use highwater_proxy::Violation;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
@@ -38,6 +39,9 @@ const WARM_UP: Duration = Duration::from_secs(30);
 /// How much longer than its faults a round may take, at full speed.
 const OVERTIME: Duration = Duration::from_secs(600);
 
+/// What the proxies' checks expect.
+const BETWEEN_NODES: &str = "that the messages between the nodes follow the clause";
+
 /// What to run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Round<'a> {
@@ -56,14 +60,12 @@ pub(super) struct Played {
     pub(super) nodes: usize,
     pub(super) history: History,
     pub(super) faults: usize,
-    /// The last faults, for a failure that no operation shows.
-    pub(super) last_faults: Vec<String>,
-    /// The violations that no operation shows, in their order.
-    pub(super) violated: Vec<(Requirement, String)>,
+    /// The violations that no operation shows, in their order. The proxies' come first, each with its messages.
+    pub(super) violated: Vec<(Anomaly, Vec<String>)>,
+    /// What those refer to: the history, and the faults after it.
+    pub(super) evidence: History,
     /// Why the round ended early, unless by a violation.
     pub(super) inconclusive: Option<String>,
-    /// What the proxies found.
-    pub(super) violations: Vec<highwater_proxy::Violation>,
     pub(super) notes: BTreeSet<String>,
     pub(super) left_out: LeftOut,
     pub(super) warnings: Vec<Anomaly>,
@@ -164,22 +166,30 @@ pub(super) fn play<W: Workload>(
     drop(nemesis);
 
     let operations = recorder.take();
-    let line = |one: &highwater_conformance_history::operation::Operation<W::Op>| {
-        Some(format!("{:>8.3} {}", Duration::from_micros(one.start).as_secs_f64(), one.op.as_fault()?))
+    let of_proxies = violations.into_iter().map(|Violation { clause, what, messages, .. }| {
+        let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
+        ((clause, BETWEEN_NODES), what, time, messages.into_iter().map(|(_, message)| message).collect())
+    });
+    let timed = |(requirement, found, time)| (requirement, found, recorder.time_of(time), Vec::new());
+    let violated: Vec<_> = of_proxies.chain(statuses.violated().into_iter().map(timed)).collect();
+    let evidence = W::Op::history(match violated.is_empty() {
+        true => Vec::new(),
+        false => operations.iter().cloned().chain(recorder.take_later_faults()).collect(),
+    });
+    let located = |((clause, expected), found, time, messages): (Requirement, String, _, _)| {
+        (evidence.anomaly_at(time, clause, &found, expected), messages)
     };
-    let mut faults: Vec<String> = operations.iter().filter_map(line).collect();
     Ok(Played {
         nodes: size,
-        faults: faults.len(),
-        last_faults: faults.split_off(faults.len().saturating_sub(10)),
+        faults: operations.iter().filter(|one| one.op.as_fault().is_some()).count(),
         history: W::Op::history(operations).described(format!(
             "seed {}, {size} nodes, {} voters{shown}",
             round.seed,
             size - non_voters
         )),
-        violated: statuses.violated(),
+        violated: violated.into_iter().map(located).collect(),
+        evidence,
         inconclusive,
-        violations,
         notes: statuses.notes(),
         left_out: statuses.left_out(),
         warnings: statuses.warnings(),

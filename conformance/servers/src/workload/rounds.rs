@@ -203,34 +203,12 @@ impl Judge<'_> {
         let mut report = WorkloadReport::default();
         let anomaly =
             findings.anomalies.iter().find(|anomaly| !observer.is_known(anomaly.clause, &anomaly.found));
-        let violated = |clause: &str, found: &str, expected: &str| {
-            let mut failure = WorkloadFailure::default();
-            (failure.seed, failure.clause, failure.found, failure.expected) =
-                (self.seed, clause.into(), found.into(), expected.into());
-            failure.operations = played.last_faults.join("\n");
-            (!observer.is_known(clause, found)).then_some(failure)
-        };
-        let between_nodes = played.violations.iter().filter(|_| anomaly.is_none()).find_map(|violation| {
-            let mut failure = violated(
-                violation.clause,
-                &violation.what,
-                "that the messages between the nodes follow the clause",
-            )?;
-            failure
-                .operations
-                .extend(violation.messages.iter().map(|(_, message)| format!("\n{:8} {message}", "")));
-            Some(failure)
+        let in_history = anomaly.map(|anomaly| self.failure(&played.history, anomaly, &[]));
+        report.failure = in_history.or_else(|| {
+            let (anomaly, messages) =
+                played.violated.iter().find(|(one, _)| !observer.is_known(one.clause, &one.found))?;
+            Some(self.failure(&played.evidence, anomaly, messages))
         });
-        let in_history = anomaly.and_then(|anomaly| {
-            let mut failure = violated(anomaly.clause, &anomaly.found, &anomaly.expected)?;
-            failure.operations = played.history.listing(anomaly);
-            failure.story = Some(played.history.story(anomaly, self.name, &observer.repeat(self.seed)));
-            Some(failure)
-        });
-        let unrecorded = || {
-            played.violated.iter().find_map(|((clause, expected), found)| violated(clause, found, expected))
-        };
-        report.failure = in_history.or(between_nodes).or_else(unrecorded);
         match (&report.failure, &played.inconclusive) {
             (Some(first), _) => report.notes.extend(self.other_findings(first, &findings.anomalies, played)),
             (None, Some(why)) => report.inconclusive = Some(format!("seed {}: {why}", self.seed)),
@@ -254,6 +232,17 @@ impl Judge<'_> {
         report
     }
 
+    fn failure(&self, history: &History, anomaly: &Anomaly, messages: &[String]) -> WorkloadFailure {
+        let mut failure = WorkloadFailure::default();
+        (failure.seed, failure.clause) = (self.seed, anomaly.clause.to_owned());
+        (failure.found, failure.expected) = (anomaly.found.clone(), anomaly.expected.clone());
+        failure.operations = history.listing(anomaly);
+        failure.operations.extend(messages.iter().map(|message| format!("\n{:8} {message}", "")));
+        let story = history.story(anomaly, self.name, &self.request.observer.repeat(self.seed));
+        failure.story = Some(story).filter(|story| !story.steps.is_empty());
+        failure
+    }
+
     /// One line for each other clause that the round violated, and for each other script that failed.
     fn other_findings(&self, first: &WorkloadFailure, anomalies: &[Anomaly], played: &Played) -> Vec<String> {
         let is_new = |&(clause, found): &(&str, &str)| {
@@ -261,7 +250,7 @@ impl Judge<'_> {
         };
         let mut clauses = BTreeSet::from([first.clause.as_str()]);
         let recorded = anomalies.iter().map(|anomaly| (anomaly.clause, anomaly.found.as_str()));
-        let unrecorded = played.violated.iter().map(|((clause, _), found)| (*clause, found.as_str()));
+        let unrecorded = played.violated.iter().map(|(one, _)| (one.clause, one.found.as_str()));
         recorded
             .filter(is_new)
             .filter(|(clause, _)| clauses.insert(clause))

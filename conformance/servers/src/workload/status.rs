@@ -25,7 +25,7 @@ struct Shared {
     notes: BTreeSet<String>,
     left_out: LeftOut,
     warnings: Vec<Anomaly>,
-    violated: Vec<(Requirement, String)>,
+    violated: Vec<(Requirement, String, std::time::Instant)>,
     panic: Option<String>,
 }
 
@@ -121,10 +121,11 @@ impl Statuses {
 
     /// Notes a violation that the history does not show, and after which the round goes on.
     pub(super) fn violate(&self, requirement: Requirement, found: String) {
-        lock(&self.0).violated.push((requirement, found));
+        lock(&self.0).violated.push((requirement, found, highwater_net::event_time()));
     }
 
-    pub(super) fn violated(&self) -> Vec<(Requirement, String)> {
+    /// Each with its time.
+    pub(super) fn violated(&self) -> Vec<(Requirement, String, std::time::Instant)> {
         lock(&self.0).violated.clone()
     }
 

@@ -105,7 +105,8 @@ fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet
             Step::Client(ClientAction::Hold(_) | ClientAction::Deliver(_) | ClientAction::Drop(_)) => {
                 C::Lines
             }
-            Step::Hold(MessageSelector { kind: Kind::Flush, .. }) => C::Flushes,
+            // Otherwise the step is skipped where flushes cannot be held, as on real servers.
+            Step::Hold(MessageSelector { kind: Kind::Flush, .. }) if scenario.judge.is_steps() => C::Flushes,
             Step::Hold(_) | Step::Deliver(_) | Step::Drop(_) => C::LateMessages,
             Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => C::LateMessages,
             Step::ForgeNotification(_) => C::Forgeries,

@@ -38,7 +38,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, play, play_online};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
-use crate::suite::{Hits, Known, Target};
+use crate::suite::{Hits, Known, Target, timing};
 use crate::targets::{Builder, Capability};
 
 /// The kind of system that schedules run on.
@@ -267,7 +267,11 @@ impl Shared<'_> {
             }
             let tree = self.draw(number);
             let mut head = head(self.plan, &self.can, number);
-            let mut online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+            let mut attempt = || tree.current().play(&head, builder.as_mut(), self.plan.seed);
+            let mut online_run = match timing::is_real_time(self.target, &self.can, &head) {
+                true => timing::confirmed(false, attempt, |run| &mut run.played.verdict).0,
+                false => attempt(),
+            };
             if matches!(online_run.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
                 // The target does not support five voters.
                 head.quorum.truncate(3);

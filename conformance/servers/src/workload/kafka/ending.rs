@@ -75,6 +75,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     for node in ending.nemesis.all() {
         ending.let_lead(node).await?;
     }
+    ending.report_turns();
     if ending.client.shared.context.is_shared {
         return ending.clean_up().await;
     }
@@ -363,6 +364,22 @@ impl Ending<'_, '_> {
         self.nemesis.start(&others)?;
         self.kafka.await_health(self.nemesis).await?;
         self.read_from_leaders().await
+    }
+
+    /// Says so if a node with a replica has led nothing that was read.
+    fn report_turns(&self) {
+        let has_replica = |node: &Node| {
+            let mut views = self.kafka.partitions.iter().filter_map(|one| one.newest(&self.client));
+            views.any(|view| view.replicas.contains(node))
+        };
+        let has_led = |node: &Node| self.led.iter().any(|(_, leader)| leader == node);
+        let reason = match self.nemesis.all().into_iter().filter(has_replica).find(|node| !has_led(node)) {
+            _ if !self.nemesis.can(Capability::GracefulStop) => {
+                Some("nodes cannot be stopped cleanly".to_owned())
+            }
+            unled => unled.map(|node| format!("n{node} was not elected")),
+        };
+        self.kafka.shared.context.statuses.record_sequence("each-node-leads", reason);
     }
 
     async fn clean_up(&mut self) -> Result<(), Stop> {

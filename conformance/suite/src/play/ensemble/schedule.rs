@@ -182,6 +182,9 @@ impl Schedule {
             Step::Wipe { node } if !node.member().is_some_and(|node| self.observers.contains(&node)) => {
                 "Zab is not safe if a voter loses its disk"
             }
+            Step::Hold(MessageSelector { kind: Kind::Flush, .. }) if !self.player.is_simulated => {
+                "the flushes of real servers cannot be held"
+            }
             Step::Drop(MessageSelector { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
             Step::Deliver(selector) | Step::Drop(selector) if !self.selectors.contains(selector) => {
                 "no such message was held"
