@@ -18,6 +18,9 @@ use crate::workload::recorder::lock;
 
 const RETRY: Duration = Duration::from_millis(100);
 
+/// After this time the servers have finished what a script set going.
+const SETTLING: Duration = Duration::from_millis(500);
+
 /// How the wait for a response ends, in [`Attempt::note_wait`].
 const NO_RESPONSE: &str = ": no response";
 
@@ -29,6 +32,8 @@ const SHOWN_MAX: usize = 300;
 pub(in crate::workload) enum Stage {
     #[default]
     Healthy,
+    /// Still no fault, and each script has ended or waits for a later stage.
+    Quiet,
     /// [`Roles::lagging`] runs, but its leaders do not hear it.
     Lagging,
     /// That node is heard again, and [`Roles::isolated`] has just been cut off from the others. Clients still reach it.
@@ -48,7 +53,7 @@ pub(in crate::workload) enum Stage {
 impl Stage {
     pub(super) fn words(self) -> &'static str {
         match self {
-            Self::Healthy => "",
+            Self::Healthy | Self::Quiet => "",
             Self::Lagging => ", while a follower lags",
             Self::Isolated => ", while a node is cut off",
             Self::Rejoined => ", after a node was cut off",
@@ -97,7 +102,10 @@ pub(super) struct Progress {
     pub(super) end: Option<Step>,
     /// Whether it relies on which node leads.
     pub(super) has_roles: bool,
+    /// The scripts without which its failure cannot repeat.
+    pub(super) suspects: Vec<String>,
     deadline: Option<Instant>,
+    ended_at: Option<Instant>,
 }
 
 impl Progress {
@@ -115,6 +123,21 @@ impl Progress {
     }
 }
 
+/// One of the scripts that run at once.
+#[derive(Debug, Clone)]
+pub(in crate::workload) struct Peer {
+    pub(super) script: String,
+    /// How the names of its topics, groups or znodes begin.
+    pub(super) prefix: String,
+    pub(super) progress: Arc<Mutex<Progress>>,
+}
+
+impl Peer {
+    pub(in crate::workload) fn owns(&self, name: &str) -> bool {
+        name.starts_with(&self.prefix)
+    }
+}
+
 /// Clones share it.
 #[derive(Debug, Clone)]
 pub(in crate::workload) struct Attempt {
@@ -124,6 +147,8 @@ pub(in crate::workload) struct Attempt {
     pub(super) roles: Option<Roles>,
     pub(super) messages: Option<Messages>,
     pub(super) slowdown: u32,
+    pub(super) peers: Arc<[Peer]>,
+    pub(super) is_repeated: bool,
 }
 
 impl Attempt {
@@ -145,7 +170,28 @@ impl Attempt {
     }
 
     pub(super) fn finish(&self, end: Step) {
-        lock(&self.progress).end.get_or_insert(end);
+        let mut progress = lock(&self.progress);
+        progress.end.get_or_insert(end);
+        progress.ended_at = Some(Instant::now());
+    }
+
+    /// The scripts that passed undisturbed a while ago. A repeated attempt waits that long, so as to include its suspects.
+    pub(in crate::workload) async fn passed_scripts(&self) -> Vec<Peer> {
+        let settling = SETTLING * self.slowdown;
+        if self.is_repeated {
+            sleep(settling).await;
+        }
+        let has_passed = |peer: &&Peer| {
+            let it = lock(&peer.progress);
+            let is_settled = it.ended_at.is_some_and(|at| at.elapsed() >= settling);
+            matches!(it.end, Some(Ok(()))) && !it.is_disturbed && is_settled
+        };
+        self.peers.iter().filter(has_passed).cloned().collect()
+    }
+
+    /// If this script fails, that one runs again beside it.
+    pub(in crate::workload) fn suspect(&self, peer: &Peer) {
+        lock(&self.progress).suspects.push(peer.script.clone());
     }
 
     pub(in crate::workload) async fn await_stage(&mut self, stage: Stage) -> Step {
@@ -284,7 +330,28 @@ mod tests {
 
     fn attempt() -> Attempt {
         let (progress, lost, stage) = (Arc::default(), Arc::default(), watch::channel(Stage::Healthy).1);
-        Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1 }
+        let peers = Arc::default();
+        Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1, peers, is_repeated: false }
+    }
+
+    #[tokio::test]
+    async fn only_scripts_that_passed_a_while_ago_are_surveyed() {
+        let [passed, disturbed, failed, running] = [(); 4].map(|()| attempt());
+        disturbed.disturb();
+        let peer = |(script, it): (&str, &Attempt)| Peer {
+            script: script.to_owned(),
+            prefix: String::new(),
+            progress: Arc::clone(&it.progress),
+        };
+        let all =
+            [("passed", &passed), ("disturbed", &disturbed), ("failed", &failed), ("running", &running)];
+        let survey = Attempt { peers: all.map(peer).into(), is_repeated: true, ..attempt() };
+        passed.finish(Ok(()));
+        disturbed.finish(Ok(()));
+        failed.finish(Err(End::Stalled));
+        let found = survey.passed_scripts().await;
+        assert_eq!(Vec::from_iter(found.iter().map(|it| &*it.script)), ["passed"]);
+        assert!(Attempt { slowdown: 1000, is_repeated: false, ..survey }.passed_scripts().await.is_empty());
     }
 
     #[tokio::test]

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
-pub(super) use attempt::{Attempt, End, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
+pub(super) use attempt::{Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
 /// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
 const WRONG_AT_ONE_STEP: usize = 3;
@@ -74,6 +74,8 @@ struct Pending<S> {
     waits_in_vain: usize,
     /// How its last attempt failed.
     last: Option<String>,
+    /// See [`Attempt::suspect`].
+    suspects: Vec<String>,
 }
 
 pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
@@ -85,16 +87,18 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
         wrong: Vec::new(),
         waits_in_vain: 0,
         last: None,
+        suspects: Vec::new(),
     };
     let (mut all, statuses): (Vec<_>, _) =
         (W::SCRIPTS.iter().map(new).collect(), &workload.context().statuses);
     for attempt in 1..=ATTEMPTS_MAX {
         let judged = all.len();
-        if all.iter().any(|one| !one.wrong.is_empty() || one.waits_in_vain > 0)
-            && all.iter().all(|one| one.name != W::SNAPSHOT_SCRIPT)
-        {
-            all.extend(W::SCRIPTS.iter().map(new).find(|one| one.name == W::SNAPSHOT_SCRIPT));
+        let mut companions: Vec<_> = all.iter().flat_map(|one| one.suspects.clone()).collect();
+        if all.iter().any(|one| !one.wrong.is_empty() || one.waits_in_vain > 0) {
+            companions.push(W::SNAPSHOT_SCRIPT.to_owned());
         }
+        companions.retain(|name| all.iter().all(|one| one.name != *name));
+        all.extend(W::SCRIPTS.iter().map(new).filter(|one| companions.contains(&one.name)));
         stages::play(workload, nemesis, &mut all, attempt).await?;
         all.truncate(judged);
         for mut script in std::mem::take(&mut all) {
@@ -145,6 +149,7 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
                 }
                 false => {
                     script.last = Some(found);
+                    script.suspects.extend(progress.suspects);
                     all.push(script);
                 }
             }

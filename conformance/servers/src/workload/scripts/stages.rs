@@ -9,7 +9,7 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::attempt::{Progress, Roles};
+use super::attempt::{Peer, Progress, Roles};
 use super::{Attempt, End, Pending, Scripted, Stage};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::{MAIN_ROLE, MATCH, rule_for};
@@ -40,9 +40,14 @@ pub(super) async fn play<W: Scripted>(
     let mut stages = Stages { workload, nemesis, all, stage, has_had_election: false };
     stages.restore_leaders().await?;
     let (context, roles, lost) = (workload.context(), stages.roles(), Arc::new(OnceLock::new()));
+    let peer = |one: &Pending<W::Script>| Peer {
+        script: one.name.clone(),
+        prefix: format!("{}script-{}-{number}", context.prefix, one.name),
+        progress: Arc::clone(&one.progress),
+    };
+    let peers: Arc<[Peer]> = stages.all.iter().map(peer).collect();
     let mut tasks = Vec::new();
-    for one in stages.all {
-        let name = format!("{}script-{}-{number}", context.prefix, one.name);
+    for (one, Peer { prefix: name, .. }) in stages.all.iter().zip(&*peers) {
         let attempt = Attempt {
             progress: Arc::clone(&one.progress),
             stage: stages.stage.subscribe(),
@@ -50,8 +55,10 @@ pub(super) async fn play<W: Scripted>(
             roles,
             messages: stages.nemesis.messages(),
             slowdown: context.slowdown,
+            peers: Arc::clone(&peers),
+            is_repeated: number > 1,
         };
-        let (mut script, body) = (workload.script(&name, attempt.clone()), one.body);
+        let (mut script, body) = (workload.script(name, attempt.clone()), one.body);
         let task = async move {
             let end = attempt.run(body(&mut script)).await;
             let has_failed = end.is_err();
@@ -67,9 +74,10 @@ pub(super) async fn play<W: Scripted>(
                 cleanup.await;
             }
         };
-        tasks.push(context.statuses.spawn(&name, task));
+        tasks.push(context.statuses.spawn(name, task));
     }
     stages.enter(Stage::Healthy, None).await?;
+    stages.enter(Stage::Quiet, None).await?;
     if let Some(roles) = roles {
         stages.stall(roles.lagging).await?;
         stages.isolate(roles.isolated).await?;

@@ -10,6 +10,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
+use super::group_codes::{FULL, REJOIN};
 use super::groups::{Member, SHORT_MS};
 use super::script::{LONG_MS, Script, needs};
 use super::topics::SET;
@@ -89,6 +90,19 @@ impl Consumer {
             ..s.commit(1, "")
         }
     }
+}
+
+/// Sorts the lists of a description.
+pub(super) fn in_order(mut group: DescribedGroup) -> DescribedGroup {
+    group.members.sort_by_key(|it| it.member_id.clone());
+    for member in &mut group.members {
+        member.subscribed_topic_names.sort();
+        for Assignment { topic_partitions } in [&mut member.assignment, &mut member.target_assignment] {
+            topic_partitions.sort_by_key(|it| it.topic_id);
+            topic_partitions.iter_mut().for_each(|it| it.partitions.sort_unstable());
+        }
+    }
+    group
 }
 
 impl Script {
@@ -183,20 +197,13 @@ impl Script {
         matches!(self.client.version::<DescribeLogDirsRequest>(node, i16::MAX).await, Ok(5..))
     }
 
+    pub(super) fn describe_consumer_group(&self) -> ConsumerGroupDescribeRequest {
+        ConsumerGroupDescribeRequest { group_ids: vec![self.name.clone()], ..Default::default() }
+    }
+
     /// Its lists are sorted.
     pub(super) async fn describe_consumers(&mut self) -> Step<DescribedGroup> {
-        let request =
-            ConsumerGroupDescribeRequest { group_ids: vec![self.name.clone()], ..Default::default() };
-        let mut group = self.ok("a group", request).await?;
-        group.members.sort_by_key(|it| it.member_id.clone());
-        for member in &mut group.members {
-            member.subscribed_topic_names.sort();
-            for Assignment { topic_partitions } in [&mut member.assignment, &mut member.target_assignment] {
-                topic_partitions.sort_by_key(|it| it.topic_id);
-                topic_partitions.iter_mut().for_each(|it| it.partitions.sort_unstable());
-            }
-        }
-        Ok(group)
+        self.ok("a group", self.describe_consumer_group()).await.map(in_order)
     }
 
     /// The next coordinator must describe the group in the same way.
@@ -452,7 +459,6 @@ pub(super) async fn migration(s: &mut Script) -> Step {
 
 /// An upgrade releases a join that waits. A cooperative classic member keeps what its subscription says it owns.
 pub(super) async fn cooperative_upgrade(s: &mut Script) -> Step {
-    const REJOIN: ErrorCode = ErrorCode::REBALANCE_IN_PROGRESS;
     s.create_consumer_group(2).await?;
     let (mut classic, mut new) = (Member::new(s, None), Consumer::new(s, "new"));
     let (waiting, mut fork) = (Member::new(s, Some("waiting")), s.fork());
@@ -574,9 +580,9 @@ pub(super) async fn full_group(s: &mut Script) -> Step {
     for member in &mut members {
         member.beat(s).await?;
     }
-    let (mut last, full) = (Consumer::new(s, "last"), ErrorCode::GROUP_MAX_SIZE_REACHED);
-    s.gets("a full group", last.full(), full).await?;
-    s.gets("a full group", Member::new(s, Some("instance")).join, full).await?;
+    let mut last = Consumer::new(s, "last");
+    s.gets("a full group", last.full(), FULL).await?;
+    s.gets("a full group", Member::new(s, Some("instance")).join, FULL).await?;
     members[0].beat(s).await?;
     s.ok("leaving", members[1].bare(LEAVE)).await?;
     last.beat(s).await.map(drop)

@@ -2,20 +2,17 @@
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::FindCoordinatorRequest;
 
 use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
+use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 /// The stages in which a [moving group](Script::moving_group) has a new coordinator.
 pub(super) const TERMS: [Stage; 4] = [Stage::Healthy, Stage::Isolated, Stage::Rejoined, Stage::Restarted];
-
-/// The type of a group in FindCoordinator.
-pub(super) const GROUP_KEY: i8 = 0;
 
 /// More than the default of `message.max.bytes`.
 const OVERSIZE: usize = 1_100_000;
@@ -49,9 +46,7 @@ impl Script {
         let mut all = Vec::new();
         for node in self.client.nodes() {
             self.node = Some(node);
-            let request =
-                FindCoordinatorRequest { coordinator_keys: vec![self.name.clone()], ..Default::default() };
-            all.push(self.ok("a group", request).await?.node_id);
+            all.push(self.coordinator_id(GROUP_KEY).await?);
         }
         all.dedup();
         Ok(all)

@@ -6,15 +6,11 @@ use highwater_wire::messages::{
 };
 
 use super::consumer_groups::Consumer;
+use super::group_codes::{FENCED, ILLEGAL, STALE, UNKNOWN};
 use super::groups::Member;
 use super::script::Script;
 use super::transactions::Producer;
 use crate::workload::scripts::{Step, same, sorted};
-
-const UNKNOWN: ErrorCode = ErrorCode::UNKNOWN_MEMBER_ID;
-const FENCED: ErrorCode = ErrorCode::FENCED_INSTANCE_ID;
-const ILLEGAL: ErrorCode = ErrorCode::ILLEGAL_GENERATION;
-const STALE: ErrorCode = ErrorCode::STALE_MEMBER_EPOCH;
 
 /// A step, a member id, an instance id, a generation, and the results of OffsetCommit and TxnOffsetCommit.
 type Case<'a> = (&'a str, &'a str, Option<&'a str>, i32, [ErrorCode; 2]);

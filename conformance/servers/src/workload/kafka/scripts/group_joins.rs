@@ -4,14 +4,11 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::JoinGroupRequest;
 use tokio::task::JoinSet;
 
-use super::groups::Member;
+use super::group_codes::{FULL, REJOIN};
+use super::groups::{Member, PREPARING};
 use super::script::Script;
 use crate::workload::kafka::{CLASSIC_GROUP_SIZE, MEMBERS_MAX};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted};
-
-const PREPARING: &str = "PreparingRebalance";
-const FULL: ErrorCode = ErrorCode::GROUP_MAX_SIZE_REACHED;
-const REJOIN: ErrorCode = ErrorCode::REBALANCE_IN_PROGRESS;
 
 /// Sends a new member's JoinGroup, which waits until the result is dropped. Kafka never answers one that is repeated.
 async fn begin_join(s: &mut Script, member: &mut Member) -> Step<JoinSet<Step>> {

@@ -2,20 +2,17 @@
 
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest as Heartbeat, ListGroupsRequest,
-    OffsetCommitRequest, SyncGroupRequest,
+    ConsumerGroupHeartbeatRequest as Heartbeat, ListGroupsRequest, OffsetCommitRequest, SyncGroupRequest,
 };
 
 use super::consumer_groups::Consumer;
-use super::groups::Member;
+use super::group_codes::{INCONSISTENT, NOT_FOUND};
+use super::groups::{Member, PREPARING};
 use super::offsets::WITH_RETENTION;
 use super::script::Script;
 use crate::application::consumer_protocol;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Stage, Step, eventually, same};
-
-const INCONSISTENT: ErrorCode = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
-const NOT_FOUND: ErrorCode = ErrorCode::GROUP_ID_NOT_FOUND;
 
 /// Waits until ListGroups without a filter has this type, protocol type and state.
 async fn await_listing(s: &mut Script, expected: [&str; 3]) -> Step {
@@ -91,7 +88,7 @@ pub(super) async fn unequal_members(s: &mut Script) -> Step {
     pending.join.member_id =
         s.gets("a new member", pending.join.clone(), ErrorCode::MEMBER_ID_REQUIRED).await?.member_id;
     let (joined, ()) = tokio::try_join!(leader.join(&mut fork), async {
-        s.await_group("PreparingRebalance", 2).await?;
+        s.await_group(PREPARING, 2).await?;
         s.ok("a follower", follower.leave()).await?;
         s.ok("a member that has not joined", pending.leave()).await
     })?;
@@ -162,8 +159,7 @@ pub(super) async fn consumer_expiry(s: &mut Script) -> Step {
     s.ok("leaving", new.bare(LEAVE)).await?;
 
     s.await_coordinator(Stage::Rejoined).await?;
-    let request = ConsumerGroupDescribeRequest { group_ids: vec![s.name.clone()], ..Default::default() };
-    s.until("a group whose offsets have expired", request, NOT_FOUND).await?;
+    s.until("a group whose offsets have expired", s.describe_consumer_group(), NOT_FOUND).await?;
     s.version = Some(5);
     same(
         "a missing group's state",

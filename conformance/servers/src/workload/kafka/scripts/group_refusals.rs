@@ -2,24 +2,17 @@
 
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest as Heartbeat, FindCoordinatorRequest,
-    JoinGroupRequest, SyncGroupRequest,
+    ConsumerGroupHeartbeatRequest as Heartbeat, JoinGroupRequest, SyncGroupRequest,
 };
 
 use super::consumer_groups::Consumer;
+use super::group_codes::{INCONSISTENT, NOT_FOUND, UNKNOWN};
 use super::groups::Member;
 use super::requests::Request;
 use super::script::{Script, needs};
+use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Stage, Step, same};
-
-const INCONSISTENT: ErrorCode = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
-const UNKNOWN: ErrorCode = ErrorCode::UNKNOWN_MEMBER_ID;
-const NOT_FOUND: ErrorCode = ErrorCode::GROUP_ID_NOT_FOUND;
-
-fn describe(s: &Script) -> ConsumerGroupDescribeRequest {
-    ConsumerGroupDescribeRequest { group_ids: vec![s.name.clone()], ..Default::default() }
-}
 
 async fn all_refuse<R: Request>(s: &mut Script, step: &str, request: R, code: ErrorCode) -> Step {
     let version = s.version;
@@ -59,7 +52,8 @@ pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
     unnamed.gets("the empty group id", unnamed.delete_offset(), ErrorCode::INVALID_GROUP_ID).await?;
     unnamed.ok("the empty group id", unnamed.delete_group()).await?;
     needs(s.client.shared.support().consumer_protocol, "ConsumerGroupHeartbeat")?;
-    all_refuse(s, "the empty group id", describe(&unnamed), ErrorCode::INVALID_GROUP_ID).await?;
+    all_refuse(s, "the empty group id", unnamed.describe_consumer_group(), ErrorCode::INVALID_GROUP_ID)
+        .await?;
     let new = Consumer::new(s, "new");
     for blank in ["", " "] {
         for (step, version, request) in [
@@ -83,7 +77,7 @@ pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
     for epoch in [1, LEAVE] {
         missing.gets("no such group", new.bare(epoch), NOT_FOUND).await?;
     }
-    missing.gets("no such group", describe(&missing), NOT_FOUND).await?;
+    missing.gets("no such group", missing.describe_consumer_group(), NOT_FOUND).await?;
     missing.gets("no such group", missing.describe_group(), NOT_FOUND).await.map(drop)
 }
 
@@ -92,8 +86,7 @@ pub(super) async fn wrong_group_coordinator(s: &mut Script) -> Step {
     let mut member = Member::new(s, None);
     member.join_alone(s).await?;
     s.await_coordinator(Stage::Restarted).await?;
-    let request = FindCoordinatorRequest { coordinator_keys: vec![s.name.clone()], ..Default::default() };
-    let coordinator = s.ok("a group", request).await?.node_id;
+    let coordinator = s.coordinator_id(GROUP_KEY).await?;
     let mut others = s.client.shared.context.nodes();
     others.retain(|node| s.id_of(*node) != coordinator);
     for node in others {
@@ -115,7 +108,7 @@ pub(super) async fn wrong_group_coordinator(s: &mut Script) -> Step {
         s.version = Some(5);
         refuses!(s.describe_group());
         if s.client.shared.support().consumer_protocol {
-            refuses!(s.first_heartbeat(), describe(s));
+            refuses!(s.first_heartbeat(), s.describe_consumer_group());
         }
     }
     s.has_members(&[&member]).await

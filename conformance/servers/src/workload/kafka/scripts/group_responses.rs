@@ -12,7 +12,8 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::consumer_groups::Consumer;
+use super::consumer_groups::{Consumer, in_order};
+use super::group_codes::UNKNOWN;
 use super::groups::Member;
 use super::script::Script;
 use crate::application::consumer_protocol;
@@ -21,8 +22,6 @@ use crate::workload::scripts::{Stage, Step, same, sorted};
 
 /// Read, Delete, Describe, DescribeConfigs and AlterConfigs.
 const OPERATIONS: i32 = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11);
-
-const UNKNOWN: ErrorCode = ErrorCode::UNKNOWN_MEMBER_ID;
 
 /// Returns a member's host, which must be an address after a slash.
 fn host(found: Option<&Str>) -> Step<Str> {
@@ -180,14 +179,11 @@ async fn check_consumer(s: &mut Script, member: &Consumer, member_epoch: i32) ->
     s.offsets().await?;
     for version in [0, 1] {
         let request = ConsumerGroupDescribeRequest {
-            group_ids: vec![s.name.clone()],
             include_authorized_operations: version == 0,
+            ..s.describe_consumer_group()
         };
         s.version = Some(version);
-        let mut found = s.ok("a group", request).await?;
-        for it in found.members.iter_mut().flat_map(|it| [&mut it.assignment, &mut it.target_assignment]) {
-            it.topic_partitions.iter_mut().for_each(|topic| topic.partitions.sort_unstable());
-        }
+        let found = in_order(s.ok("a group", request).await?);
         let topic = consumers::TopicPartitions {
             topic_id: s.partition.id,
             topic_name: s.name.clone(),

@@ -4,13 +4,12 @@ use highwater_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::consumer_groups::Consumer;
+use super::group_codes::REJOIN;
 use super::groups::{Member, SHORT_MS};
 use super::requests::Request;
 use super::script::Script;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms};
-
-const REJOIN: ErrorCode = ErrorCode::REBALANCE_IN_PROGRESS;
 
 fn with_short_session(s: &Script, instance: Option<&str>) -> Member {
     let mut member = Member::new(s, instance);

@@ -5,8 +5,8 @@ use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::leave_group::request::MemberIdentity;
 use highwater_wire::messages::sync_group::request::SyncGroupRequestAssignment;
 use highwater_wire::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
-    JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, SyncGroupRequest,
+    DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
+    ListGroupsRequest, OffsetCommitRequest, SyncGroupRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -16,6 +16,8 @@ use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// A timeout that a script waits for.
 pub(super) const SHORT_MS: u16 = 1500;
+
+pub(super) const PREPARING: &str = "PreparingRebalance";
 
 #[derive(Clone)]
 pub(super) struct Member {
@@ -418,7 +420,6 @@ pub(super) async fn missing_group(s: &mut Script) -> Step {
 
 /// A JoinGroup or SyncGroup that waits gets its response when its member leaves or is replaced, or another rebalance begins.
 pub(super) async fn waiting_members(s: &mut Script) -> Step {
-    const PREPARING: &str = "PreparingRebalance";
     s.create_group(1).await?;
     let (mut leader, mut fork) = (Member::new(s, None), s.fork());
     leader.join_alone(s).await?;
@@ -518,7 +519,7 @@ pub(super) async fn other_protocol(s: &mut Script) -> Step {
     same("the only member's protocol", first.join(s).await?.protocol_name.as_deref(), Some("a"))?;
     let [one, other] = &mut forks;
     let (joined, ..) = tokio::try_join!(second.join(one), third.join(other), async {
-        s.await_group("PreparingRebalance", 3).await?;
+        s.await_group(PREPARING, 3).await?;
         first.join(s).await
     })?;
     let found = (joined.protocol_type.as_deref(), joined.protocol_name.as_deref());
@@ -534,9 +535,7 @@ pub(super) async fn other_protocol(s: &mut Script) -> Step {
         s.gets("a group of other clients", s.delete_offset(), ErrorCode::NON_EMPTY_GROUP).await?;
         s.await_group("Stable", 3).await?;
         if s.client.shared.support().consumer_protocol {
-            let request =
-                ConsumerGroupDescribeRequest { group_ids: vec![s.name.clone()], ..Default::default() };
-            s.gets("a classic group", request, ErrorCode::GROUP_ID_NOT_FOUND).await?;
+            s.gets("a classic group", s.describe_consumer_group(), ErrorCode::GROUP_ID_NOT_FOUND).await?;
             s.gets("a group of other clients", s.first_heartbeat(), ErrorCode::GROUP_ID_NOT_FOUND).await?;
         }
     }

@@ -13,13 +13,14 @@ use highwater_wire::messages::offset_fetch::request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use highwater_wire::messages::{
-    DeleteGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    DeleteGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
 use super::group_failover::TERMS;
 use super::groups::Member;
 use super::script::{HOUR_MS, Script};
 use crate::workload::kafka::EXPIRY_INTERVAL;
+use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// The last version of OffsetCommit with a retention time.
@@ -167,8 +168,7 @@ pub(super) async fn commits(s: &mut Script) -> Step {
         s.version = Some(version);
         same("all offsets", &s.ok("all offsets", s.fetch_all_offsets()).await?, &expected)?;
     }
-    let request = FindCoordinatorRequest { coordinator_keys: vec![s.name.clone()], ..Default::default() };
-    let coordinator = s.ok("a list of groups", request).await?.node_id;
+    let coordinator = s.coordinator_id(GROUP_KEY).await?;
     for node in s.client.shared.context.nodes() {
         let code = if s.client.node_of(coordinator) == Some(node) {
             ErrorCode::NONE

@@ -62,20 +62,23 @@ impl Script {
         Ok(())
     }
 
+    /// The broker that coordinates the script's group or transactional id.
+    pub(super) async fn coordinator_id(&mut self, key_type: i8) -> Step<i32> {
+        let coordinator_keys = vec![self.name.clone()];
+        let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
+        Ok(self.ok("a name", request).await?.node_id)
+    }
+
     /// Takes a name whose group or transactional id has this node as its coordinator.
     pub(super) async fn take_name_at(&mut self, node: Node, key_type: i8) -> Step {
+        let base = self.name.clone();
         for number in 0..NAMES_MAX {
-            let name = self.other(&number.to_string()).name;
-            let request = FindCoordinatorRequest {
-                key_type,
-                coordinator_keys: vec![name.clone()],
-                ..Default::default()
-            };
-            if self.ok("a name", request).await?.node_id == self.id_of(node) {
-                self.name = name;
+            self.name = format!("{base}-{number}").as_str().into();
+            if self.coordinator_id(key_type).await? == self.id_of(node) {
                 return Ok(());
             }
         }
+        self.name = base;
         Err(End::NotDrawn("a coordinator on the right node"))
     }
 }

@@ -3,9 +3,9 @@
 use highwater_wire::ErrorCode;
 
 use super::consumer_groups::Consumer;
-use super::group_failover::GROUP_KEY;
 use super::groups::Member;
 use super::script::{LONG_MS, Script};
+use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::scripts::{Stage, Step, same, sleep_ms};
 
 /// After this time a request is likely to have been appended.
@@ -31,10 +31,20 @@ pub(super) async fn late_assignment(s: &mut Script) -> Step {
     member.assignment = Member::second(s).assignment;
     tokio::try_join!(first.once(node, old, LONG_MS), async {
         sleep_ms(APPEND_MS).await;
-        member.join(s).await?;
-        // SyncGroup names the last protocol.
-        member.join.protocols.pop();
-        member.take_assignment(s, &[&member]).await
+        loop {
+            member.join(s).await?;
+            // SyncGroup names the last protocol.
+            member.join.protocols.truncate(1);
+            match s.once(node, member.sync(&[&member]), LONG_MS).await? {
+                // A write times out after 5 s, which may be before the ISR shrinks. That begins another rebalance.
+                Some((ErrorCode::COORDINATOR_NOT_AVAILABLE | ErrorCode::NOT_COORDINATOR, _)) | None => {}
+                Some((code, synced)) => {
+                    let expected = (ErrorCode::NONE, &member.assignment);
+                    return same("the next generation's assignment", (code, &synced.assignment), expected);
+                }
+            }
+            sleep_ms(APPEND_MS).await;
+        }
     })?;
     s.has_members(&[&member]).await?;
     s.await_stage(Stage::Restarted).await?;
