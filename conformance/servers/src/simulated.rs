@@ -148,6 +148,11 @@ impl SimulatedNodes {
         self.layout.nodes().map(|(id, site)| (id, format!("{}:{}", site.host, site.ports[CLIENT]))).collect()
     }
 
+    /// The host and number of a node's named port, without its proxy.
+    pub(crate) fn port(&self, id: i32, name: &str) -> Option<(String, u16)> {
+        self.layout.sites.get(&ProcessRef::Node(id))?.port(name)
+    }
+
     fn start(&mut self, id: i32) -> io::Result<()> {
         let scope = Scope::new(&self.servers.launch, &self.layout, ProcessRef::Node(id));
         let files = scope.program().files.iter().map(|(name, text)| Ok((name.clone(), scope.file(&text.0)?)));

@@ -53,6 +53,12 @@ pub(crate) struct Site {
     pub(crate) proxies_for: BTreeMap<(i32, String), u16>,
 }
 
+impl Site {
+    pub(crate) fn port(&self, name: &str) -> Option<(String, u16)> {
+        Some((self.host.clone(), *self.ports.get(name)?))
+    }
+}
+
 /// How to format the next node that is set up: `{{voters.format}}`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Format {

@@ -194,6 +194,11 @@ impl Nodes {
         &self.layout.sites[&self.server_of(id)].dir
     }
 
+    /// The host and number of a node's named port, without its proxy.
+    pub(crate) fn port(&self, id: i32, name: &str) -> Option<(String, u16)> {
+        self.layout.sites.get(&ProcessRef::Node(id))?.port(name)
+    }
+
     /// The ports that a node can advertise to clients, with its proxy's first.
     pub(crate) fn client_ports(&self, id: i32) -> Vec<u16> {
         let site = &self.layout.sites[&ProcessRef::Node(id)];

@@ -267,6 +267,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         Ok(())
     }
 
+    /// The host and number of a port in the launch file, without its proxy.
+    pub(super) fn port(&self, node: Node, name: &str) -> Option<(String, u16)> {
+        self.nodes.as_ref()?.port(node, name)
+    }
+
     /// Whether the nodes' messages pass through proxies.
     pub(super) fn has_proxies(&self) -> bool {
         self.messages.is_some()

@@ -30,6 +30,13 @@ impl Servers {
         }
     }
 
+    pub(super) fn port(&self, node: Node, name: &str) -> Option<(String, u16)> {
+        match self {
+            Self::Launched(nodes) => nodes.port(node, name),
+            Self::Simulated(nodes) => nodes.port(node, name),
+        }
+    }
+
     pub(super) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         match self {
             Self::Launched(nodes) => nodes.inject(node, injection),

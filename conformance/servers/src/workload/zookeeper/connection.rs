@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 const FRAME_MAX: usize = 4 << 20;
 
 /// The limits for the answer to a four-letter word.
-const WORD_BYTES_MAX: u64 = 16 << 10;
+const WORD_BYTES_MAX: u64 = 1 << 20;
 const WORD_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Why a connection is of no more use.
@@ -82,6 +82,20 @@ impl Connection {
     }
 }
 
+/// A server's answer to a four-letter word.
+pub(super) async fn ask_word(address: &str, word: &str) -> Result<String, String> {
+    let ask = async {
+        let (mut stream, mut answer) = (TcpStream::connect(address).await?, Vec::new());
+        stream.write_all(word.as_bytes()).await?;
+        let read = stream.take(WORD_BYTES_MAX).read_to_end(&mut answer).await;
+        // Some releases reset the connection after their answer.
+        if answer.is_empty() { read.map(|_| answer) } else { Ok(answer) }
+    };
+    let answer = timeout(WORD_TIMEOUT, ask).await.map_err(|_| format!("does not answer {word}"))?;
+    let answer = answer.map_err(|error| format!("does not answer {word}: {}", error.kind()))?;
+    Ok(String::from_utf8_lossy(&answer).into_owned())
+}
+
 /// What a server says to `srvr`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Report {
@@ -93,16 +107,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) async fn of(address: &str) -> Result<Self, String> {
-        let ask = async {
-            let (mut stream, mut answer) = (TcpStream::connect(address).await?, Vec::new());
-            stream.write_all(b"srvr").await?;
-            let read = stream.take(WORD_BYTES_MAX).read_to_end(&mut answer).await;
-            // Some releases reset the connection after their answer.
-            if answer.is_empty() { read.map(|_| answer) } else { Ok(answer) }
-        };
-        let answer = timeout(WORD_TIMEOUT, ask).await.map_err(|_| "does not answer srvr".to_owned())?;
-        let answer = answer.map_err(|error| format!("does not answer srvr: {}", error.kind()))?;
-        Self::parse(&String::from_utf8_lossy(&answer)).ok_or_else(|| "does not serve".to_owned())
+        Self::parse(&ask_word(address, "srvr").await?).ok_or_else(|| "does not serve".to_owned())
     }
 
     fn parse(answer: &str) -> Option<Self> {

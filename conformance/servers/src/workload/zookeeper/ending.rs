@@ -8,10 +8,11 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::time::sleep;
 
 use super::requests::{on, sync, with_stat};
-use super::session::Reply;
-use super::{Nemesis, Stop, Workload, ZooKeeper};
-use crate::workload::Requirement;
+use super::session::{Reply, Session};
+use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
 use crate::workload::own_rule::OwnRule;
+use crate::workload::schedule::rule_for;
+use crate::workload::{Completed, Requirement};
 
 /// How many reads are in flight at once.
 const BATCH: usize = 64;
@@ -136,6 +137,28 @@ impl ZooKeeper {
         Ok(())
     }
 
+    /// A learner's link has more committed writes to carry than its buffers hold. A sync there must wait for them all.
+    async fn sync_behind_backlog(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+        let leader = self.leaders().into_values().next();
+        let Some(leader) = leader.filter(|_| self.context.voters >= 3 && nemesis.has_proxies()) else {
+            return Ok(Err("an ensemble with three voters and proxies is needed".to_owned()));
+        };
+        let learner = self.requests.pick(&nemesis.others(leader));
+        let mut reader = Session::new(&self.context, "laggard", TIMEOUT);
+        nemesis.until("a session", async || reader.connect(learner).await).await?;
+        let [(_, first), (path, last)] = [self.requests.large_updates(), self.requests.large_updates()];
+        let held = nemesis.add_own_rule(&rule_for(Self::STALLED_FOLLOWER, leader, learner))?;
+        let written = self.session.call_on(leader, [first, last].concat()).await;
+        let release = async {
+            sleep(HELD).await;
+            drop(held);
+        };
+        let read = tokio::join!(reader.call_on(learner, vec![sync(), Op::GetData(on(path))]), release).0;
+        reader.close().await;
+        self.await_health(nemesis).await?;
+        Ok(written.and(read).map(drop).map_err(|_| "the writes took longer than `syncLimit`".to_owned()))
+    }
+
     /// Writes arrive while earlier ones are flushed, and none follows them. A retry would set them going, so a whole series must succeed.
     async fn commit_bursts(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         let write = async || {
@@ -207,6 +230,8 @@ impl ZooKeeper {
         if !self.context.is_shared {
             self.fill_buffers(nemesis).await?;
             self.commit_at_once(nemesis).await?;
+            let synced = self.sync_behind_backlog(nemesis).await?;
+            self.context.statuses.record_sequence("sync-behind-backlog", synced.err());
             self.commit_bursts(nemesis).await?;
         }
 

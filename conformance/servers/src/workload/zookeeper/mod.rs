@@ -8,6 +8,7 @@ mod clients;
 mod codec;
 mod connection;
 mod ending;
+mod peers;
 mod quorums;
 mod rejoins;
 mod requests;
@@ -271,6 +272,7 @@ impl Workload for ZooKeeper {
         }
         self.clients.iter().for_each(AbortHandle::abort);
         self.end(nemesis).await?;
-        scripts::run(&mut self, nemesis).await
+        scripts::run(&mut self, nemesis).await?;
+        peers::run(&self, nemesis).await
     }
 }

@@ -324,6 +324,13 @@ impl Client {
         }
     }
 
+    pub(super) async fn descendants(&mut self, path: &str) -> Step<i32> {
+        match self.ok("a znode", Request::GetAllChildrenNumber(on(path))).await? {
+            Response::GetAllChildrenNumber(it) => Ok(it.number),
+            other => Err(wrong("a znode's descendants", &other, &"a number")),
+        }
+    }
+
     /// The sorted list in a response to getChildren or getEphemerals.
     pub(super) async fn list(&mut self, request: Request) -> Step<Vec<String>> {
         match self.ok("a list", request).await? {

@@ -1,14 +1,20 @@
-//! Scripts about when sessions expire. Their clock is another session's expiry, which a slow server delays too.
+//! Scripts about when sessions expire. Mostly their clock is another session's expiry, which a slow server delays too.
 
 use highwater_conformance_history::operation::Node;
 use highwater_jute::connect::ConnectRequest;
 use highwater_jute::{CreateMode, Request};
+use tokio::time::Instant;
 
 use super::client::{Client, OK, Script, create_as, delete, exists, new_session, on, reading, set};
 use super::watches::{PERSISTENT, add};
+use super::words::number;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 
 const SHORT_MS: i32 = 2000;
+
+/// A leader that commits each write within the first time must expire a session within the second after its last tick.
+const PROMPT_MS: u64 = 400;
+const LATE_MS: i64 = 1500;
 
 impl Script {
     /// A new session with an ephemeral znode of this name.
@@ -133,6 +139,45 @@ pub(super) async fn inherited_sessions(s: &mut Script) -> Step {
     s.connect(None, kept).await?.ok("a session", Request::CloseSession(())).await?;
     for node in s.context.nodes() {
         same("a closed session's znode", s.open(Some(node)).await?.stat(&s.path("kept")).await?, None)?;
+    }
+    Ok(())
+}
+
+/// A silent session expires no sooner than its timeout, and at the end of that tick. The timeouts differ, so one is early in any longer period.
+pub(super) async fn punctual_expiry(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::Restarted).await?;
+    s.begin().await?;
+    let leader = s.server(true).await;
+    let mut writer = s.open(leader).await?;
+    let tick = number(&s.word(writer.node(), "conf").await?, "tickTime=");
+    let tick = tick.ok_or_else(|| End::Unsupported("`conf` does not tell the tick".to_owned()))?;
+    let origin = Instant::now();
+    let now = || origin.elapsed().as_millis() as i64;
+    let mut silent = Vec::new();
+    for timeout in (0..4).map(|number| SHORT_MS + number * 1100) {
+        let (name, opened) = (timeout.to_string(), now());
+        s.attempt.set_deadline(2 * PROMPT_MS);
+        let owner = s.open_owner(leader, &name, timeout).await?;
+        let granted = i64::from(owner.session.timeout);
+        silent.push((s.path(&name), opened + granted, now() + granted + tick + LATE_MS, owner));
+    }
+    while !silent.is_empty() {
+        for (path, earliest, latest, owner) in std::mem::take(&mut silent) {
+            s.attempt.set_deadline(PROMPT_MS);
+            sleep_ms(50).await;
+            let asked = now();
+            writer.ok("a barrier", set(&s.root)).await?;
+            if writer.stat(&path).await?.is_some() {
+                same(
+                    "whether a session has outlasted its timeout by more than a tick",
+                    asked > latest,
+                    false,
+                )?;
+                silent.push((path, earliest, latest, owner));
+            } else {
+                same("whether a session has expired before its timeout", now() < earliest, false)?;
+            }
+        }
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ mod sessions;
 mod snapshots;
 mod watch_tables;
 mod watches;
+mod words;
 mod znodes;
 
 use std::time::Duration;
@@ -38,6 +39,7 @@ impl Scripted for ZooKeeper {
     const SCRIPTS: Table<Script> = table! {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
         ZNODES => znodes::{built_in_znodes};
+        ZNODES => words::{monitored_counts};
         ZNODES => refusals::{odd_requests};
         ZNODES => pipelines::{refilled_container};
         ZNODES => snapshots::{fuzzy_snapshot};
@@ -52,7 +54,8 @@ impl Scripted for ZooKeeper {
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
         SESSIONS => pipelines::{busy_follower};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
-        SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions};
+        SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
+        SESSIONS => words::{listed_sessions};
     };
 
     const SNAPSHOT_SCRIPT: &str = "long-pipeline";

@@ -6,7 +6,7 @@ use highwater_jute::CreateMode::{
     Container, Ephemeral, Persistent, PersistentSequential, PersistentSequentialWithTtl, PersistentWithTtl,
 };
 use highwater_jute::request::{CreateRequest, CreateTtlRequest, MultiRequest, SetAclRequest, SetDataRequest};
-use highwater_jute::response::{NumberResponse, OpResult, PathResponse};
+use highwater_jute::response::{OpResult, PathResponse};
 use highwater_jute::{Request, Response, Stat};
 
 use super::client::{
@@ -66,9 +66,8 @@ pub(super) async fn paths(s: &mut Script) -> Step {
         let mut client = s.open(Some(node)).await?;
         let found = client.list(Request::GetChildren(reading(&s.root))).await?;
         same("the unusual names", &found.iter().map(String::as_str).collect::<Vec<_>>(), &names)?;
-        let found = client.ok("a deep tree", Request::GetAllChildrenNumber(on(&s.root))).await?;
         let number = (names.len() + deep.len()) as i32;
-        same("the number of descendants", found, Response::GetAllChildrenNumber(NumberResponse { number }))?;
+        same("the number of descendants", client.descendants(&s.root).await?, number)?;
         let found = client.list(Request::GetChildren(reading("/zookeeper"))).await?;
         same("the built-in znodes", found.join(" ").as_str(), "config quota")?;
     }
@@ -331,6 +330,14 @@ pub(super) async fn built_in_znodes(s: &mut Script) -> Step {
                     found.map(|it| (it.czxid, it.version, it.aversion, it.data_length, it.num_children));
                 same(&format!("the stat of {path}"), found, Some((0, 0, 0, 0, num_children)))?;
             }
+            let (below, all) = (client.descendants("/zookeeper").await?, client.descendants("/").await?);
+            same(
+                "the descendants of /zookeeper, and whether the root has more",
+                (below, all > 2),
+                (2, true),
+            )?;
+            let top = client.list(Request::GetChildren(reading("/"))).await?;
+            same("whether the root lists /zookeeper", top.iter().any(|name| name == "zookeeper"), true)?;
             client.has_acl("the members", "/zookeeper/config", parse_acl("world:anyone:r")).await?;
             let (text, stat) =
                 match client.ok("the members", Request::GetData(reading("/zookeeper/config"))).await? {

@@ -1,0 +1,159 @@
+//! Discovery and synchronisation, with the server as a learner and as the leader.
+
+use highwater_conformance_history::operation::Node;
+use highwater_jute::encode;
+use highwater_jute::quorum::{LearnerInfo, packet};
+use highwater_net::TcpStream;
+use tokio::time::{Instant, sleep};
+
+use super::wire::{Link, PATIENCE, QUIET, Vote};
+use super::{LEADER, Peers, Played, SERVER, address, narrow, same, widen};
+
+/// Zab 1.0.
+const PROTOCOL: i32 = 0x1_0000;
+
+/// The server as a learner.
+impl Peers {
+    /// Wins an election with a vote that is greater than the server's, and proposes its accepted epoch plus `ahead`.
+    async fn propose(
+        &mut self,
+        step: &str,
+        greater: fn(Vote) -> Vote,
+        ahead: i64,
+    ) -> Played<(Link, Vote, i64)> {
+        let own = self.new_round().await?;
+        let vote = greater(Vote { leader: LEADER.into(), ..own });
+        let mut link = self.lead(step, &[(&self.supporters(), vote)]).await?;
+        let epoch = self.accepted.start() + ahead;
+        widen(&mut self.accepted, epoch);
+        link.send(packet::LEADER_INFO, epoch << 32, Some(encode(&PROTOCOL))).await?;
+        if ahead >= 0 {
+            let found = link.expect("ACKEPOCH", packet::ACK_EPOCH).await?;
+            let current = if ahead == 0 { -1 } else { own.epoch as i32 };
+            same("the zxid and current epoch in ACKEPOCH", found, (own.zxid, encode(&current)))?;
+            self.accepted = epoch..=epoch;
+        }
+        Ok((link, own, epoch))
+    }
+
+    /// An epoch becomes the current one with NEWLEADER, also without a transaction, and no sooner.
+    pub(super) async fn offer_new_epochs(&mut self) -> Played {
+        let later_epoch = |it: Vote| Vote { epoch: it.epoch + 1, zxid: it.zxid - 1, ..it };
+        let (mut link, own, epoch) =
+            self.propose("an earlier zxid from a later epoch", later_epoch, 3).await?;
+        link.send(packet::DIFF, own.zxid, None).await?;
+        widen(&mut self.current, epoch);
+        link.send(packet::NEW_LEADER, epoch << 32, None).await?;
+        same("the zxid in the ACK of NEWLEADER", link.expect("ACK", packet::ACK).await?.0, epoch << 32)?;
+        self.current = epoch..=epoch;
+        drop(link);
+
+        let (mut link, own, _) =
+            self.propose("a later zxid", |it| Vote { zxid: it.zxid + 1, ..it }, 1).await?;
+        link.send(packet::DIFF, own.zxid, None).await?;
+        same("whether it waits for NEWLEADER", link.is_quiet().await, true)?;
+        drop(link);
+        self.new_round().await.map(drop)
+    }
+
+    /// The accepted epoch gets an acknowledgement that does not count, and an earlier one gets none.
+    pub(super) async fn offer_old_epochs(&mut self) -> Played {
+        let (mut link, ..) = self.propose("a higher id", |it| it, -1).await?;
+        same("its answer to an earlier epoch", link.receive().await?, None)?;
+        drop(link);
+        self.propose("a higher id", |it| it, 0).await.map(drop)
+    }
+}
+
+/// The server as the leader.
+impl Peers {
+    async fn introduce(&mut self, peer: Node, accepted: i64) -> Played<Link> {
+        // It may listen only once it leads.
+        let end = Instant::now() + PATIENCE;
+        let mut link = loop {
+            match TcpStream::connect(address(&self.ports[&SERVER][1])).await {
+                Ok(stream) => break Link::new(stream),
+                Err(error) if Instant::now() > end => {
+                    return Err(format!("its quorum port: {}", error.kind()));
+                }
+                Err(_) => sleep(QUIET / 3).await,
+            }
+        };
+        let kind = if Some(peer) == self.observer { packet::OBSERVER_INFO } else { packet::FOLLOWER_INFO };
+        let info = LearnerInfo { server_id: peer.into(), protocol_version: PROTOCOL, config_version: 0 };
+        link.send(kind, accepted << 32, Some(encode(&info))).await.map(|()| link)
+    }
+
+    /// These peers join, and only the last completes a quorum. [`LEADER`] has accepted the given epoch. Returns their links.
+    async fn discover(&mut self, peers: &[Node], accepted: i64) -> Played<Vec<Link>> {
+        let mut proposed = accepted.max(*self.accepted.start()) + 1..=accepted.max(*self.accepted.end()) + 1;
+        widen(&mut self.accepted, *proposed.end());
+        let mut links: Vec<Link> = Vec::new();
+        for &peer in peers {
+            if let Some(link) = links.last_mut() {
+                same("whether it waits for a quorum before LEADERINFO", link.is_quiet().await, true)?;
+            }
+            links.push(self.introduce(peer, if peer == LEADER { accepted } else { 0 }).await?);
+        }
+        for link in &mut links {
+            let (zxid, _) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
+            narrow("the epoch that it proposes", &mut proposed, zxid >> 32)?;
+        }
+        self.accepted = proposed;
+        Ok(links)
+    }
+
+    /// The asker joins once there is an epoch, and acknowledges it with this history.
+    async fn join(&mut self, current: i64, zxid: i64) -> Played<Link> {
+        let mut link = self.introduce(self.asker, 0).await?;
+        let (proposed, _) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
+        same("the epoch for a late learner", proposed >> 32, *self.accepted.start())?;
+        link.acknowledge_epoch(current, zxid).await.map(|()| link)
+    }
+
+    /// Neither an observer counts, nor a learner that had accepted the epoch before, nor one that is ahead of the leader.
+    pub(super) async fn withhold_quorum(&mut self) -> Played {
+        let own = self.elect().await?;
+        let peers: Vec<Node> = self.observer.into_iter().chain(self.supporters()).collect();
+        let mut links = self.discover(&peers, self.accepted.end() + 3).await?;
+        for (link, peer) in links.iter_mut().zip(peers) {
+            link.acknowledge_epoch(if peer == LEADER { -1 } else { own.epoch }, own.zxid).await?;
+        }
+        same("whether it waits for a quorum after LEADERINFO", links[0].is_quiet().await, true)?;
+        for (current, zxid) in [(own.epoch, own.zxid + 1), (own.epoch + 1, own.zxid - 1)] {
+            let answer = self.join(current, zxid).await?.receive().await?;
+            same("its answer to a learner that is ahead", answer.map(|(kind, ..)| kind), None)?;
+        }
+        Ok(())
+    }
+
+    /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
+    pub(super) async fn ask_for_snapshots(&mut self) -> Played {
+        let own = self.elect().await?;
+        let mut links = self.discover(&self.supporters(), 0).await?;
+        widen(&mut self.current, *self.accepted.end());
+        for link in &mut links {
+            link.acknowledge_epoch(0, 0).await?;
+        }
+        let is_first_snapshot = matches!(links[0].receive().await?, Some((packet::SNAP, ..)));
+        let mut second = self.join(0, 0).await?;
+        if is_first_snapshot && matches!(second.receive().await?, Some((packet::SNAP, ..))) {
+            let slowly = async {
+                sleep(QUIET).await;
+                links[0].skip_snapshot().await
+            };
+            let (first, second) = tokio::join!(slowly, second.skip_snapshot());
+            same("the length of a second snapshot", second?, first?)?;
+        }
+        // ZooKeeper may report the start of an epoch, which is no transaction.
+        if own.zxid as u32 == 0 {
+            return Ok(());
+        }
+        match self.join(own.epoch, own.zxid + 1).await?.receive().await? {
+            Some((packet::TRUNC | packet::SNAP, zxid, _)) if zxid <= own.zxid => Ok(()),
+            other => {
+                Err(format!("a learner that is ahead of {:#x} got {other:x?}, not TRUNC or SNAP", own.zxid))
+            }
+        }
+    }
+}

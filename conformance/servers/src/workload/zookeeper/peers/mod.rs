@@ -1,0 +1,236 @@
+//! The suite plays the peers of one server, so that it meets votes and epochs that faults only rarely bring about.
+//!
+//! It comes last: the other servers are killed for good, and no epoch is established, so nothing commits. Each part begins with a new
+//! round, and is repeated until it holds, since a slow server may give a role up at any step.
+
+mod epochs;
+mod votes;
+mod wire;
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_history::zookeeper::Op;
+use highwater_conformance_suite::targets::Capability;
+use tokio::time::{Instant, sleep};
+
+use super::connection::{Broken, Connection, frame};
+use super::{Nemesis, Stop, ZooKeeper};
+use crate::workload::{Completed, Requirement};
+use wire::{LOOKING, PATIENCE, QUIET, Vote, greeting};
+
+/// The server that is tested. With the lowest id, it keeps the election connections that its peers open.
+const SERVER: Node = 1;
+
+/// The peer that leads it.
+const LEADER: Node = 2;
+
+/// How long it may take to miss the others, and to answer the suite.
+const CONTACT: Duration = Duration::from_secs(20);
+
+/// How often it is asked for its vote in one attempt, and how long a later answer is waited for.
+const ASKS: usize = 8;
+const LATER_ANSWER: Duration = Duration::from_millis(20);
+
+const COUNTS_VOTES: Requirement =
+    ("zab/vote/6", "that a server adopts only greater votes, and counts only those of voters in its round");
+const JOINS: Requirement = ("zab/vote/9", "that a server joins only a leader that says so and has a quorum");
+const SYNCHRONISES: Requirement =
+    ("zab/sync/1", "that a leader makes each learner's history equal to its own");
+const ACCEPTS: Requirement =
+    ("zab/discovery/4", "that a learner acknowledges only a later epoch, and stores it");
+const PROPOSES: Requirement = (
+    "zab/discovery/5",
+    "that a leader's epoch is later than a quorum's, and waits until a quorum has acknowledged it",
+);
+const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
+
+type Played<T = ()> = Result<T, String>;
+
+/// A host and a port.
+type Port = (String, u16);
+
+struct Peers {
+    /// The election and quorum ports of each node.
+    ports: BTreeMap<Node, [Port; 2]>,
+    /// The last voter. It asks for the server's vote, and no quorum relies on it.
+    asker: Node,
+    observer: Option<Node>,
+    connections: BTreeMap<Node, Connection>,
+    /// What follows the vote in the server's notifications.
+    members: Vec<u8>,
+    /// The epochs that the server may have stored. An attempt that breaks off leaves a choice.
+    accepted: RangeInclusive<i64>,
+    current: RangeInclusive<i64>,
+}
+
+pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    if !workload.context.is_shared {
+        workload.context.statuses.record_sequence("played-peers", play(nemesis).await?.err());
+    }
+    Ok(())
+}
+
+async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+    let (all, voters) = (nemesis.all(), nemesis.voters());
+    if voters < 3
+        || !nemesis.can(Capability::Processes)
+        || !nemesis.messages().is_some_and(|it| it.has_seen_zab())
+    {
+        return Ok(Err("an ensemble with three voters, kills and proxies that see Zab is needed".to_owned()));
+    }
+    let ports = |&node| Some((node, [nemesis.port(node, "election")?, nemesis.port(node, "quorum")?]));
+    let Some(ports) = all.iter().map(ports).collect() else {
+        return Ok(Err("the launch file has no ports named `election` and `quorum`".to_owned()));
+    };
+    let mut peers = Peers {
+        ports,
+        asker: all[voters - 1],
+        observer: all.get(voters).copied(),
+        connections: BTreeMap::new(),
+        members: 1_i32.to_be_bytes().into(),
+        accepted: 0..=i32::MAX.into(),
+        current: 0..=i32::MAX.into(),
+    };
+    nemesis.kill(&nemesis.others(SERVER))?;
+    if !nemesis.wait_for(CONTACT, async || peers.new_round().await.is_ok()).await? {
+        return Ok(Err("the server that is left did not answer the suite's votes".to_owned()));
+    }
+    let restart =
+        |nemesis: &mut Nemesis<'_, Op>| nemesis.kill(&[SERVER]).and_then(|()| nemesis.start(&[SERVER]));
+    let what = |what: &str| format!("n{SERVER}, whose peers the suite plays, to {what}");
+    nemesis.require(COUNTS_VOTES, &what("keep its vote"), async || peers.send_idle_votes().await).await?;
+    nemesis.require(JOINS, &what("join a leader"), async || peers.report_leaders().await).await?;
+    nemesis
+        .require(SYNCHRONISES, &what("synchronise them"), async || peers.ask_for_snapshots().await)
+        .await?;
+    restart(nemesis)?;
+    nemesis.require(ACCEPTS, &what("take new epochs"), async || peers.offer_new_epochs().await).await?;
+    restart(nemesis)?;
+    nemesis
+        .require(KEEPS_EPOCHS, &what("refuse old epochs"), async || peers.offer_old_epochs().await)
+        .await?;
+    nemesis.require(PROPOSES, &what("propose an epoch"), async || peers.withhold_quorum().await).await?;
+    restart(nemesis)?;
+    nemesis
+        .require(KEEPS_EPOCHS, &what("keep the epoch that it proposed"), async || {
+            peers.offer_old_epochs().await
+        })
+        .await?;
+    Ok(Ok(()))
+}
+
+fn same<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> Played {
+    if found == expected { Ok(()) } else { Err(format!("{what}: {found:?} instead of {expected:?}")) }
+}
+
+/// The server has shown one of its epochs.
+fn narrow(what: &str, possible: &mut RangeInclusive<i64>, found: i64) -> Played {
+    if !possible.contains(&found) {
+        return Err(format!("{what}: {found} instead of {possible:?}"));
+    }
+    *possible = found..=found;
+    Ok(())
+}
+
+/// The server may store this epoch from now on.
+fn widen(possible: &mut RangeInclusive<i64>, epoch: i64) {
+    *possible = *possible.start()..=epoch.max(*possible.end());
+}
+
+fn address((host, port): &Port) -> String {
+    format!("{host}:{port}")
+}
+
+impl Peers {
+    /// The other voters.
+    fn voters(&self) -> Vec<Node> {
+        (LEADER..=self.asker).collect()
+    }
+
+    /// With the server, these are a bare quorum.
+    fn supporters(&self) -> Vec<Node> {
+        (LEADER..).take(self.asker as usize / 2).collect()
+    }
+
+    async fn notify(&mut self, from: &[Node], vote: Vote) -> Played {
+        for &peer in from {
+            let (mut bytes, deadline) = (Vec::new(), Instant::now() + PATIENCE);
+            let failed = |broken| format!("an election connection failed: {broken:?}");
+            let mut connection = match self.connections.remove(&peer) {
+                Some(connection) => connection,
+                None => {
+                    bytes = greeting(peer.into(), &address(&self.ports[&peer][0]));
+                    Connection::open(SERVER, &address(&self.ports[&SERVER][0]), deadline)
+                        .await
+                        .map_err(failed)?
+                }
+            };
+            frame(&mut bytes, |out| {
+                vote.write(out);
+                out.extend(&self.members);
+            });
+            connection.send(&bytes, deadline).await.map_err(failed)?;
+            self.connections.insert(peer, connection);
+        }
+        Ok(())
+    }
+
+    /// The asker's own vote, which is less than any other.
+    async fn notify_round(&mut self, round: i64) -> Played {
+        let vote = Vote { state: LOOKING, leader: self.asker.into(), zxid: 0, round, epoch: 0 };
+        self.notify(&[self.asker], vote).await
+    }
+
+    /// The server's latest notification. In any state it answers a vote from an earlier round.
+    async fn ask(&mut self) -> Played<Vote> {
+        self.notify_round(0).await?;
+        let mut connection = self.connections.remove(&self.asker).expect("it has just sent a vote");
+        let (mut latest, mut wait) = (None, PATIENCE);
+        loop {
+            match connection.receive(Instant::now() + wait).await {
+                Ok(frame) => (latest, wait) = (Some(frame), LATER_ANSWER),
+                Err(Broken::TimedOut) => break,
+                Err(broken) => return Err(format!("an election connection failed: {broken:?}")),
+            }
+        }
+        let (vote, members) = latest.as_deref().and_then(Vote::read).ok_or("a vote got no answer")?;
+        self.members = members.into();
+        self.connections.insert(self.asker, connection);
+        Ok(vote)
+    }
+
+    /// Gives the server time to end its election, and compares its vote.
+    async fn expect(&mut self, step: &str, expected: Vote) -> Played {
+        let mut compared = Ok(());
+        for _ in 0..ASKS {
+            sleep(QUIET).await;
+            compared = same(&format!("its vote after {step}"), self.ask().await?, expected);
+            if compared.is_ok() {
+                break;
+            }
+        }
+        compared
+    }
+
+    /// Moves the server to a later round, in which it must vote for itself with its current epoch. Returns that vote.
+    async fn new_round(&mut self) -> Played<Vote> {
+        // The other connections are never read, so they may have ended unseen.
+        self.connections.retain(|peer, _| *peer == self.asker);
+        let mut vote = self.ask().await?;
+        for _ in 0..ASKS {
+            let round = vote.round.saturating_add(10);
+            self.notify_round(round).await?;
+            sleep(LATER_ANSWER).await;
+            vote = self.ask().await?;
+            if (vote.state, vote.leader, vote.round) == (LOOKING, SERVER.into(), round) {
+                return narrow("the epoch in its vote", &mut self.current, vote.epoch).map(|()| vote);
+            }
+            sleep(QUIET).await;
+        }
+        Err(format!("its vote after a lesser one from a later round: {vote:?}"))
+    }
+}

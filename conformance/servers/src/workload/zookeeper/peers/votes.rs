@@ -1,0 +1,89 @@
+//! Votes that must not end an election, and those that must.
+
+use highwater_conformance_history::operation::Node;
+use highwater_jute::quorum::packet;
+use highwater_net::TcpListener;
+use tokio::time::timeout;
+
+use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote};
+use super::{LEADER, Peers, Played, narrow};
+
+impl Peers {
+    /// Sends votes that would have a quorum if they counted, or were adopted.
+    pub(super) async fn send_idle_votes(&mut self) -> Played {
+        let (supporters, own) = (self.supporters(), self.new_round().await?);
+        let rival = Vote { leader: LEADER.into(), ..own };
+        let greater = Vote { epoch: own.epoch + 1, ..rival };
+        for (step, vote) in [
+            (
+                "a later zxid from an earlier epoch",
+                Vote { epoch: own.epoch - 1, zxid: own.zxid + 1, ..rival },
+            ),
+            ("an earlier zxid of a higher id", Vote { zxid: own.zxid - 1, ..rival }),
+            ("a greater vote from an earlier round", Vote { round: own.round - 1, ..greater }),
+            ("support from an earlier round", Vote { round: own.round - 1, ..own }),
+            ("a vote with the zxid -1", Vote { zxid: -1, ..greater }),
+            ("a vote for a server that is no voter", Vote { leader: i64::from(self.asker) + 1, ..greater }),
+        ] {
+            self.notify(&supporters, vote).await?;
+            self.expect(step, own).await?;
+        }
+        if let Some(observer) = self.observer {
+            self.notify(&[&supporters[1..], &[observer]].concat(), own).await?;
+            self.expect("an observer's support", own).await?;
+        }
+        if supporters.len() > 1 {
+            let own = self.new_round().await?;
+            self.notify(&[LEADER], own).await?;
+            self.expect("a minority's support", own).await?;
+            let own = self.new_round().await?;
+            self.notify(&supporters[1..], own).await?;
+            self.expect("support from two rounds", own).await?;
+            let greater = Vote { round: own.round, ..greater };
+            self.notify(&[LEADER], greater).await?;
+            self.expect("one greater vote", greater).await?;
+            self.new_round().await?;
+        }
+        Ok(())
+    }
+
+    /// The peers say that their election has ended, in another round.
+    pub(super) async fn report_leaders(&mut self) -> Played {
+        let (voters, own) = (self.voters(), self.new_round().await?);
+        let following = Vote { state: FOLLOWING, leader: LEADER.into(), round: own.round + 5, ..own };
+        let leading = Vote { state: LEADING, ..following };
+        for (step, from, vote) in [
+            ("a leader without followers", &voters[..1], leading),
+            ("followers from before its restart", &voters[..], Vote { leader: own.leader, ..following }),
+            ("followers of a silent leader", &voters[1..], following),
+        ] {
+            self.notify(from, vote).await?;
+            self.expect(step, own).await?;
+        }
+        let votes = [(&voters[1..], following), (&voters[..1], leading)];
+        self.lead("a leader and its followers", &votes).await.map(drop)
+    }
+
+    /// Sends votes after which the server must follow [`LEADER`]. Returns its link, once it has told its accepted epoch.
+    pub(super) async fn lead(&mut self, step: &str, votes: &[(&[Node], Vote)]) -> Played<Link> {
+        let (host, port) = &self.ports[&LEADER][1];
+        let listener = TcpListener::bind(host, *port, 8);
+        let mut listener =
+            listener.map_err(|error| format!("the suite cannot listen for n{LEADER}: {error}"))?;
+        for (from, vote) in votes {
+            self.notify(from, *vote).await?;
+        }
+        self.expect(step, Vote { state: FOLLOWING, ..votes[0].1 }).await?;
+        let accepted = timeout(PATIENCE, listener.accept("quorum")).await;
+        let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?.0);
+        let (zxid, _) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
+        narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)
+    }
+
+    /// Elects the server. Returns its vote.
+    pub(super) async fn elect(&mut self) -> Played<Vote> {
+        let own = self.new_round().await?;
+        self.notify(&self.supporters(), own).await?;
+        self.expect("a quorum's support", Vote { state: LEADING, ..own }).await.map(|()| own)
+    }
+}

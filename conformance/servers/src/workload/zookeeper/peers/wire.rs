@@ -1,0 +1,129 @@
+//! Notifications and quorum packets, as another server sends and reads them.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut};
+use highwater_jute::Record;
+use highwater_jute::quorum::{QuorumPacket, packet};
+use highwater_net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::time::timeout;
+
+/// How long a server may take over a packet before the attempt is given up.
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Longer than a server waits for a better vote.
+pub(super) const QUIET: Duration = Duration::from_millis(300);
+
+/// The string that follows a snapshot.
+const SIGNATURE: &[u8] = b"\0\0\0\x0aBenWasHere";
+
+/// Far more than the workload's largest transaction.
+const DATA_MAX: usize = 4 << 20;
+
+pub(super) const LOOKING: i32 = 0;
+pub(super) const FOLLOWING: i32 = 1;
+pub(super) const LEADING: i32 = 2;
+
+/// A notification.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Vote {
+    pub(super) state: i32,
+    pub(super) leader: i64,
+    pub(super) zxid: i64,
+    pub(super) round: i64,
+    pub(super) epoch: i64,
+}
+
+impl Vote {
+    /// Also returns the rest: the format's version and the members.
+    pub(super) fn read(frame: &[u8]) -> Option<(Self, &[u8])> {
+        let (mut fixed, rest) = frame.split_at_checked(36)?;
+        let state = fixed.get_i32();
+        let [leader, zxid, round, epoch] = std::array::from_fn(|_| fixed.get_i64());
+        Some((Self { state, leader, zxid, round, epoch }, rest))
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        out.put_i32(self.state);
+        [self.leader, self.zxid, self.round, self.epoch].into_iter().for_each(|field| out.put_i64(field));
+    }
+}
+
+/// What a server says first on an election connection.
+pub(super) fn greeting(id: i64, address: &str) -> Vec<u8> {
+    [
+        &(-65536_i64).to_be_bytes()[..],
+        &id.to_be_bytes(),
+        &(address.len() as i32).to_be_bytes(),
+        address.as_bytes(),
+    ]
+    .concat()
+}
+
+/// A connection between a leader and a learner.
+pub(super) struct Link(BufReader<TcpStream>);
+
+impl Link {
+    pub(super) fn new(stream: TcpStream) -> Self {
+        Self(BufReader::new(stream))
+    }
+
+    pub(super) async fn send(&mut self, kind: i32, zxid: i64, data: Option<Vec<u8>>) -> Result<(), String> {
+        let mut bytes = Vec::new();
+        QuorumPacket { kind, zxid, data, auth: None }.write(&mut bytes);
+        self.0
+            .write_all(&bytes)
+            .await
+            .map_err(|error| format!("a quorum connection failed: {}", error.kind()))
+    }
+
+    /// `current` is -1 from a learner that had accepted the epoch before.
+    pub(super) async fn acknowledge_epoch(&mut self, current: i64, zxid: i64) -> Result<(), String> {
+        self.send(packet::ACK_EPOCH, zxid, Some((current as i32).to_be_bytes().into())).await
+    }
+
+    async fn read(&mut self) -> io::Result<(i32, i64, Vec<u8>)> {
+        let (kind, zxid) = (self.0.read_i32().await?, self.0.read_i64().await?);
+        let mut data = vec![0; usize::try_from(self.0.read_i32().await?).unwrap_or(0).min(DATA_MAX)];
+        self.0.read_exact(&mut data).await?;
+        // Only a client's request has identities.
+        self.0.read_i32().await?;
+        Ok((kind, zxid, data))
+    }
+
+    /// The next packet's kind, zxid and data, or `None` if the connection ends.
+    pub(super) async fn receive(&mut self) -> Result<Option<(i32, i64, Vec<u8>)>, String> {
+        let read = timeout(PATIENCE, self.read()).await;
+        read.map(Result::ok).map_err(|_| "no quorum packet came, and the connection stayed open".to_owned())
+    }
+
+    /// The zxid and data of the next packet, which must be of this kind.
+    pub(super) async fn expect(&mut self, name: &str, kind: i32) -> Result<(i64, Vec<u8>), String> {
+        match self.receive().await? {
+            Some((found, zxid, data)) if found == kind => Ok((zxid, data)),
+            Some((found, ..)) => Err(format!("a packet of kind {found} came instead of {name}")),
+            None => Err(format!("the connection ended before {name}")),
+        }
+    }
+
+    /// Whether nothing arrives for a while.
+    pub(super) async fn is_quiet(&mut self) -> bool {
+        timeout(QUIET, self.0.fill_buf()).await.is_err()
+    }
+
+    /// Reads the snapshot behind a SNAP, and perhaps more. Returns its length.
+    pub(super) async fn skip_snapshot(&mut self) -> Result<usize, String> {
+        let (mut skipped, mut bytes) = (0, Vec::with_capacity(64 << 10));
+        loop {
+            if !matches!(timeout(PATIENCE, self.0.read_buf(&mut bytes)).await, Ok(Ok(1..))) {
+                return Err(format!("a snapshot broke off after {skipped} bytes"));
+            }
+            if let Some(end) = bytes.windows(SIGNATURE.len()).position(|it| it == SIGNATURE) {
+                return Ok(skipped + end);
+            }
+            skipped += bytes.drain(..bytes.len().saturating_sub(SIGNATURE.len())).len();
+        }
+    }
+}
