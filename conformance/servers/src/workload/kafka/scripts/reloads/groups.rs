@@ -105,19 +105,6 @@ pub(in crate::workload::kafka::scripts) async fn reloaded_groups(s: &mut Script)
     while survey.needs_look(s).await? {
         for (id, new) in &survey.groups(s, before.keys().cloned().collect()).await? {
             let old = before.get(id).unwrap_or(&missing);
-            // Only a loss may be an expiry. A group that is new may have been missed while its coordinator moved.
-            for (partition, value) in
-                new.offsets.iter().filter(|it| it.1.is_some() && before.contains_key(id))
-            {
-                let former = old.offsets.get(partition);
-                if former != Some(&None) {
-                    s.attempt.same_data(
-                        &format!("the offset of {id:.100} for {partition:?}"),
-                        Some(value),
-                        former,
-                    )?;
-                }
-            }
             survey.same(id, "another script's offsets", &new.offsets, &old.offsets);
             // A classic rebalance is not stored.
             let is_rebalancing = old.classic.as_ref().is_some_and(|it| it.group_state.ends_with("Rebalance"));
