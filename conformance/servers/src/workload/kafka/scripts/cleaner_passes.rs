@@ -1,5 +1,6 @@
 //! Scripts about what one pass of the cleaner leaves to the next: delete horizons, markers and the first dirty offset.
 
+use highwater_conformance_history::kafka::LATEST;
 use highwater_core::batch::{BatchBuilder, BatchHeader, Codec};
 
 use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
@@ -116,6 +117,72 @@ pub(super) async fn compacted_tail(s: &mut Script) -> Step {
             s.ok("a record", s.produce_one(key)).await?;
         }
         s.await_compaction("a b x", "a b x").await?;
+    }
+    Ok(())
+}
+
+/// The cleaner stops at an open transaction. Once that commits, its records supersede older ones, and yield to newer ones.
+pub(super) async fn open_compaction(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::newest(s).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[..1]), &[COMPACT[0], COMPACT[1], ("delete.retention.ms", "1")]).await?;
+    for key in ["a", "x", "x", "y"] {
+        s.ok("a record", s.produce_one(key)).await?;
+    }
+    for key in ["a", "deleted"] {
+        producer.write(s, key).await?;
+    }
+    let mut tombstone = BatchBuilder::default();
+    tombstone.record(now(), Some(b"deleted"), None);
+    s.ok("a tombstone", s.produce(tombstone.build())).await?;
+    s.ok("a record", s.produce_one("y")).await?;
+    for stage in [Stage::Healthy, Stage::Rejoined] {
+        s.await_stage(stage).await?;
+        s.await_compaction("a x y a deleted deleted y", "a x y").await?;
+    }
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    s.roll().await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.await_compaction("x a y", "x a y").await
+}
+
+/// A leader epoch begins where it did after compaction has removed its first records, in a log that starts within another.
+pub(super) async fn compacted_epochs(s: &mut Script) -> Step {
+    let node = s.attempt.roles()?.isolated;
+    s.create_segmented_on(Some(&[node]), &[("cleanup.policy", "compact,delete"), COMPACT[1]]).await?;
+    for (offset, key) in (0..).zip(["deleted", "a", "b"]) {
+        s.append(s.produce_one(key), offset).await?;
+    }
+    let first = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+
+    s.await_stage(Stage::Isolated).await?;
+    s.await_takeover().await?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    eventually!(
+        s,
+        "whether the epoch is new",
+        s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch > first,
+        true
+    );
+    s.ok("a record", s.delete_records(1)).await?;
+    for (offset, key) in (3..).zip(["b", "b", "b", "c"]) {
+        s.append(s.produce_one(key), offset).await?;
+    }
+    s.roll().await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(s, "the keys after compaction", s.keys_from(1, 1 << 20, false).await?.as_str(), "a b c");
+        // After a crash, a broker may take the epochs from the batches that are left.
+        let last = if stage == Stage::Rejoined || s.stops_cleanly(node) { 3 } else { 5 };
+        let found = s.ok("an epoch", s.end_of(first, -1)).await?;
+        let expected = (first, found.end_offset.clamp(3, last));
+        same("the end of an epoch before a gap", (found.leader_epoch, found.end_offset), expected)?;
+        let mut request = s.fetch(last + 1);
+        request.topics[0].partitions[0].last_fetched_epoch = first;
+        let found = s.read("an offset beyond its epoch", request).await?.diverging_epoch;
+        same("the diverging epoch", (found.epoch, found.end_offset), expected)?;
     }
     Ok(())
 }

@@ -70,7 +70,7 @@ impl Script {
     }
 
     /// Repeats a request at the node that is cut off until it succeeds, and after that stage at the coordinator.
-    async fn insist<R: Request>(&mut self, node: Node, request: R) -> Step<Option<R::Part>> {
+    pub(super) async fn insist<R: Request>(&mut self, node: Node, request: R) -> Step<Option<R::Part>> {
         // The first is given up soon, so that the second finds its write in flight.
         let mut wait_ms = 300;
         while self.attempt.isolated().is_some() {

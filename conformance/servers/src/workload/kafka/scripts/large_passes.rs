@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use highwater_core::batch::{BatchBuilder, Codec};
 
 use super::cleanup::{COMPACT, HOUR};
-use super::indexes::{Stamped, check_indexes};
-use super::records::{FILLER, compressed, decode};
+use super::indexes::check_indexes;
+use super::records::{FILLER, compressed};
 use super::script::{HOUR_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
@@ -17,18 +17,6 @@ use crate::workload::scripts::{Stage, Step, eventually, sorted};
 const BATCHES: usize = 48;
 const VALUE_BYTES: usize = 12_000;
 const KEYS: u8 = 90;
-
-/// The records that have keys. A broker may keep or remove the others.
-async fn keyed_records(s: &mut Script) -> Step<Vec<(Stamped, String)>> {
-    let (mut all, mut offset) = (Vec::new(), 0);
-    loop {
-        let (records, next) = decode(&s.read("all records", s.fetch(offset)).await?, offset)?;
-        let keyed = records.into_iter().filter_map(|it| it.offset.zip(it.timestamp).zip(it.key));
-        all.extend(keyed.filter(|it| it.1 != FILLER));
-        let Some(next) = next.filter(|next| *next > offset) else { return Ok(all) };
-        offset = next;
-    }
-}
 
 /// A megabyte becomes compacted at once. It has a large batch, compressed ones, records without keys, an empty key, and an
 /// aborted transaction from end to end.
@@ -72,7 +60,16 @@ pub(super) async fn large_pass(s: &mut Script) -> Step {
     let left = sorted(last.into_iter().map(|(key, stamped)| (stamped, key)));
     for stage in [Stage::Rejoined, Stage::Restarted] {
         s.await_stage(stage).await?;
-        eventually!(s, "the records after a large pass", &keyed_records(s).await?, &left);
+        // A broker may keep or remove the records without keys.
+        eventually!(
+            s,
+            "the records after a large pass",
+            &{
+                let all = s.keyed_records(0, 1 << 20, false).await?.into_iter();
+                Vec::from_iter(all.filter_map(|it| it.offset.zip(it.timestamp).zip(it.key)))
+            },
+            &left
+        );
         check_indexes(s, &Vec::from_iter(left.iter().map(|it| it.0)), 4).await?;
     }
     Ok(())

@@ -5,8 +5,8 @@ use highwater_core::batch::Codec;
 use highwater_wire::ErrorCode;
 
 use super::cleanup::SEGMENTS;
-use super::records::{batch_of, compressed};
-use super::script::Script;
+use super::records::{batch_from, batch_of, compressed};
+use super::script::{LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
@@ -112,4 +112,34 @@ pub(super) async fn checkpointed_start(s: &mut Script) -> Step {
         same("the log start and its epoch", (found.offset, found.leader_epoch), (3, epoch))?;
     }
     s.gets("a deleted offset", s.fetch(2), ErrorCode::OFFSET_OUT_OF_RANGE).await.map(drop)
+}
+
+/// A new replica copies a log that starts within an aborted batch. It takes the whole batch, and keeps the start.
+pub(super) async fn copied_start(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
+    let (node, time) = (nodes[nodes.len() - 1], now());
+    s.create_replicas(&nodes[..1], &[]).await?;
+    s.append(s.produce_one("deleted"), 0).await?;
+    s.ok("a partition", producer.add(s)).await?;
+    let request =
+        producer.write_of(s, batch_from(producer.next_batch(s), "aborted", &[time, time + 1, time + 2]));
+    s.append(request, 1).await?;
+    s.append(s.produce_one("a"), 4).await?;
+    producer.end(s, false).await?;
+    s.await_stable().await?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.ok("a part of a batch", s.delete_records(2)).await?;
+    s.move_to(&[node]).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        if stage == Stage::Rejoined || s.stops_cleanly(node) {
+            same("a copy's start", (s.offset(EARLIEST).await?, s.offset(0).await?), (2, 2))?;
+            s.gets("a deleted offset", s.fetch(1), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
+        }
+        for (is_committed, keys) in [(false, "aborted aborted a"), (true, "a")] {
+            same("a copy's keys", s.keys_from(2, 1, is_committed).await?.as_str(), keys)?;
+        }
+    }
+    Ok(())
 }

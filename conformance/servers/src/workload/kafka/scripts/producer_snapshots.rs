@@ -11,12 +11,14 @@ use crate::workload::scripts::{End, Stage, Step, same, sorted};
 /// A producer's id, epoch, last sequence, last timestamp, coordinator epoch and open transaction.
 type Known = (i64, i32, i32, i64, i32, i64);
 
-async fn producers(s: &mut Script) -> Step<Vec<Known>> {
-    let all = s.ok("a partition", s.describe_producers()).await?.active_producers;
-    Ok(sorted(all.into_iter().map(|it| {
-        let (id, epoch, start) = (it.producer_id, it.producer_epoch, it.current_txn_start_offset);
-        (id, epoch, it.last_sequence, it.last_timestamp, it.coordinator_epoch, start)
-    })))
+impl Script {
+    pub(super) async fn producers(&mut self) -> Step<Vec<Known>> {
+        let all = self.ok("a partition", self.describe_producers()).await?.active_producers;
+        Ok(sorted(all.into_iter().map(|it| {
+            let (id, epoch, start) = (it.producer_id, it.producer_epoch, it.current_txn_start_offset);
+            (id, epoch, it.last_sequence, it.last_timestamp, it.coordinator_epoch, start)
+        })))
+    }
 }
 
 /// Producers outlast their records and a clean stop, whether those were in a deleted segment or in the active one.
@@ -46,12 +48,12 @@ pub(super) async fn remembered_producers(s: &mut Script) -> Step {
     }
     s.append(s.produce(from(late, 1, 4, 1)), 10).await?;
     s.append(s.produce_one("k"), 11).await?;
-    let before = producers(s).await?;
+    let before = s.producers().await?;
     same("the number of producers", before.len(), 4)?;
     s.ok("the records of all producers", s.delete_records(11)).await?;
     for stage in [Stage::StillLost, Stage::Restarted] {
         s.await_stage(stage).await?;
-        same("the producers without records", &producers(s).await?, &before)?;
+        same("the producers without records", &s.producers().await?, &before)?;
         for (id, epoch, sequence, count, offset, next) in batches {
             let found =
                 s.ok("the retry of a deleted batch", s.produce(from(id, epoch, sequence, count))).await?;

@@ -123,26 +123,34 @@ impl Script {
         self.keys_from(0, 1 << 20, is_committed).await
     }
 
-    pub(super) async fn keys_from(
+    pub(super) async fn keys_from(&mut self, offset: i64, bytes: i32, is_committed: bool) -> Step<String> {
+        let records = self.keyed_records(offset, bytes, is_committed).await?;
+        Ok(Vec::from_iter(records.into_iter().filter_map(|record| record.key)).join(" "))
+    }
+
+    /// The records with keys that a consumer gets from this offset on, without fillers.
+    pub(super) async fn keyed_records(
         &mut self,
         mut offset: i64,
         bytes: i32,
         is_committed: bool,
-    ) -> Step<String> {
-        let (mut keys, node) = (Vec::new(), self.node);
+    ) -> Step<Vec<Record>> {
+        let (mut all, node) = (Vec::new(), self.node);
         // No script writes that many.
-        while keys.len() < 1000 {
+        while all.len() < 1000 {
             self.node = node;
             let request = self.fetch_at(Position { offset, epoch: None, bytes });
             let data = self
                 .read("all records", FetchRequest { isolation_level: is_committed.into(), ..request })
                 .await?;
             let (records, next) = decode(&data, offset)?;
-            keys.extend(records.into_iter().filter_map(|record| record.key).filter(|key| key != FILLER));
+            all.extend(
+                records.into_iter().filter(|record| record.key.as_ref().is_some_and(|key| key != FILLER)),
+            );
             let Some(next) = next.filter(|next| *next > offset) else { break };
             offset = next;
         }
-        Ok(keys.join(" "))
+        Ok(all)
     }
 
     pub(super) fn look_up(&self, timestamp: i64, current_leader_epoch: i32) -> ListOffsetsRequest {

@@ -30,11 +30,9 @@ pub(super) async fn recompression(s: &mut Script) -> Step {
     for (offset, codec) in (0..).step_by(2).zip(codecs) {
         let times = [time + offset + 1, time + offset];
         let mut bytes = batch_from(BatchBuilder::default().producer(id, 1, offset as i32), "k", &times);
-        if codec == Codec::Lz4 {
-            bytes[OFFSET_DELTA] = 10;
-        }
         batch::set_max_timestamp(&mut bytes, time + 99);
-        let request = s.produce(compressed(bytes, codec));
+        let request =
+            s.produce(if codec == Codec::Lz4 { misnumbered(bytes, codec) } else { compressed(bytes, codec) });
         s.append(request.clone(), offset).await?;
         s.append(request, offset).await?;
         let data = s.read("a batch", s.fetch(offset)).await?;

@@ -46,8 +46,7 @@ impl Producer {
     }
 
     pub(super) async fn new(s: &mut Script, is_version_2: bool, timeout_ms: i32) -> Step<Self> {
-        needs(s.client.shared.support().version_2, "transaction.version 2")?;
-        s.needs_setting(TRANSACTION_REPLICAS)?;
+        s.needs_transactions()?;
         let given = s.ok("a new producer", s.init(timeout_ms, (-1, -1))).await?;
         Ok(Self { id: given.producer_id, epoch: given.producer_epoch, is_version_2, ..Self::default() })
     }
@@ -151,6 +150,11 @@ impl Producer {
 }
 
 impl Script {
+    pub(super) fn needs_transactions(&self) -> Step {
+        needs(self.client.shared.support().version_2, "transaction.version 2")?;
+        self.needs_setting(TRANSACTION_REPLICAS)
+    }
+
     pub(super) async fn transaction_coordinator(&mut self) -> Step<Node> {
         let coordinator_keys = vec![self.name.clone()];
         let request =

@@ -174,6 +174,10 @@ impl Log {
                 continue;
             }
             let (found, next) = (s.producer_state(id).await?, model.next_of(id));
+            // The time of a marker is the leader's.
+            if let Some(time) = model.batches_of(id).next_back().and_then(|it| it.timestamps.iter().max()) {
+                same("a producer's last timestamp", found.as_ref().map(|it| it.last_timestamp), Some(*time))?;
+            }
             same(
                 "a producer's epoch, last sequence and open transaction",
                 found.map(|it| (it.producer_epoch, it.last_sequence, it.current_txn_start_offset)),
