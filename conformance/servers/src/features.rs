@@ -15,14 +15,18 @@ pub(crate) struct Features {
     pub(crate) transaction_version: Option<i16>,
 }
 
+/// Kafka refuses a request without the client's name and version.
+pub(crate) fn api_versions() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: Str::from_static("highwater"),
+        client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
+    }
+}
+
 impl Features {
     /// Asks a broker.
     pub(crate) async fn of(connection: &Connection) -> Result<Self, ClientError> {
-        let request = ApiVersionsRequest {
-            client_software_name: Str::from_static("highwater"),
-            client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-        };
-        Ok(Self::reported(&connection.ask(&request).await?))
+        Ok(Self::reported(&connection.ask(&api_versions()).await?))
     }
 
     fn reported(response: &ApiVersionsResponse) -> Self {

@@ -41,10 +41,10 @@ use crate::wire::{
 
 /// The replica id for reading the metadata log. No node under test has it, so the quorum treats it as another
 /// observer.
-const OBSERVER: i32 = 9_999;
+pub(crate) const OBSERVER: i32 = 9_999;
 
 /// The topic name of the quorum's log.
-const METADATA_LOG: Str = Str::from_static("__cluster_metadata");
+pub(crate) const METADATA_LOG: Str = Str::from_static("__cluster_metadata");
 
 /// How long a change may take.
 const CHANGE: Duration = Duration::from_secs(5);
@@ -84,7 +84,11 @@ fn to_answer(
 }
 
 /// A fetch from partition 0.
-fn position(current_leader_epoch: i32, fetch_offset: i64, last_fetched_epoch: i32) -> FetchPartition {
+pub(crate) fn position(
+    current_leader_epoch: i32,
+    fetch_offset: i64,
+    last_fetched_epoch: i32,
+) -> FetchPartition {
     let part = FetchPartition { partition_max_bytes: FETCH_BYTES, ..Default::default() };
     FetchPartition { current_leader_epoch, fetch_offset, last_fetched_epoch, ..part }
 }

@@ -22,7 +22,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::Launch;
 use crate::faults::Injection;
-use crate::launch::CLIENT;
 use crate::launch::scope::{Layout, ProcessRef, Scope, Site};
 use crate::workload::{self, Clusters};
 
@@ -143,9 +142,11 @@ impl SimulatedNodes {
         Ok(())
     }
 
-    /// Where clients reach each node, without proxies.
-    pub(crate) fn addresses(&self) -> BTreeMap<i32, String> {
-        self.layout.nodes().map(|(id, site)| (id, format!("{}:{}", site.host, site.ports[CLIENT]))).collect()
+    /// Where clients reach this port of each node, without proxies.
+    pub(crate) fn addresses(&self, port: &str) -> impl Iterator<Item = (i32, String)> {
+        self.layout
+            .nodes()
+            .filter_map(move |(id, site)| Some((id, format!("{}:{}", site.host, site.ports.get(port)?))))
     }
 
     /// The host and number of a node's named port, without its proxy.

@@ -19,6 +19,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::adapted::Injector;
 use crate::faults::{Injection, impl_faults};
 use crate::held_messages::Holds;
+use crate::launch::CONTROLLER;
 use crate::nodes::Nodes;
 use crate::ready::{LOOK, unready, wait_for_brokers};
 use crate::settings::ClientSettings;
@@ -129,7 +130,7 @@ impl Cluster {
 
     /// Where the other nodes reach a node's controller.
     pub(crate) fn advertised_controller(&self, node: Member) -> Result<(String, u16), Fault> {
-        let place = self.nodes.as_ref().and_then(|nodes| nodes.advertised(node.0.into(), "controller"));
+        let place = self.nodes.as_ref().and_then(|nodes| nodes.advertised(node.0.into(), CONTROLLER));
         place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))
     }
 

@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 use super::file::{Feature, Injected, Program, Ready, Script, TextOr};
 use super::scope::{Layout, ProcessRef, Scope, Site};
 use super::template::PlaceholderError;
-use super::{CLIENT, Launch, NODES_MAX};
+use super::{CLIENT, CONTROLLER, Launch, NODES_MAX};
 
 /// Checks all keys and templates of `launch`, which was read from `text`. Returns the placeholders that the nodes use.
 pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, String> {
@@ -33,7 +33,7 @@ pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, Str
         }
     }
     let can_change_voters =
-        used.contains("voters.format") && launch.node.ports.iter().any(|port| port == "controller");
+        used.contains("voters.format") && launch.node.ports.iter().any(|port| port == CONTROLLER);
     if launch.has(Feature::VoterChanges) && !can_change_voters {
         return Err("capabilities: \"voter-changes\" needs the port \"controller\", and {{voters.format}} in node.setup".to_owned());
     }

@@ -23,6 +23,9 @@ use scope::ProcessRef;
 /// The port that the suite talks to.
 pub(crate) const CLIENT: &str = "client";
 
+/// The port of a node's controller, if the launch file names it.
+pub(crate) const CONTROLLER: &str = "controller";
+
 /// Scenarios name nodes n1 to n9.
 const NODES_MAX: usize = 9;
 

@@ -21,9 +21,9 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
-use crate::launch::CLIENT;
 use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout, ProcessRef, identity};
+use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, Place};
 use cuts::Cuts;
 pub(crate) use footprint::Footprint;
@@ -177,7 +177,7 @@ impl Nodes {
     /// The direct address of each node, bypassing any proxy.
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
-            let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
+            let (broker, controller) = (site.ports[CLIENT], site.ports.get(CONTROLLER).copied());
             let controller = controller.filter(|_| !self.non_voters().contains(&id));
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });

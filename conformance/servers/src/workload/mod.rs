@@ -116,6 +116,8 @@ struct Context<T> {
     statuses: Statuses,
     /// Where clients reach each node, without proxies.
     addresses: Arc<BTreeMap<Node, String>>,
+    /// The voters' controller ports, likewise, if the launch file names them.
+    controllers: Arc<BTreeMap<Node, String>>,
     /// Each node's id in Kafka's protocol.
     ids: Arc<BTreeMap<Node, i32>>,
     /// How many of the nodes vote. The others, with the highest numbers, are only brokers or observers.

@@ -22,6 +22,7 @@ use super::{
 };
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
+use crate::launch::{CLIENT, CONTROLLER};
 use crate::nodes::{Nodes, Plan};
 use crate::ready::wait_for_brokers;
 use crate::simulated::SimulatedNodes;
@@ -76,6 +77,7 @@ struct Cluster {
     nodes: Option<Servers>,
     can: BTreeSet<Capability>,
     addresses: BTreeMap<Node, String>,
+    controllers: BTreeMap<Node, String>,
     ids: BTreeMap<Node, i32>,
     settings: BTreeMap<String, String>,
     /// How many nodes do not vote.
@@ -102,7 +104,7 @@ pub(super) fn play<W: Workload>(
     let handle = runtime.handle().clone();
     // Its draws must differ from the clients'.
     let _simulation = is_simulated.then(|| (handle.enter(), Simulation::begin(!round.seed)));
-    let Cluster { mut nodes, mut can, addresses, ids, settings, non_voters } = match clusters {
+    let Cluster { mut nodes, mut can, addresses, controllers, ids, settings, non_voters } = match clusters {
         Clusters::Launched(launch) => launch_cluster::<W>(&runtime, launch, round, &mut rng, &statuses)?,
         Clusters::Simulated(servers) => {
             runtime.block_on(simulate_cluster::<W>(servers, round, &mut rng, &statuses))?
@@ -128,6 +130,7 @@ pub(super) fn play<W: Workload>(
         },
         statuses: statuses.clone(),
         addresses: Arc::new(addresses),
+        controllers: Arc::new(controllers),
         ids: Arc::new(ids),
         voters: size - non_voters,
         settings: Arc::new(settings),
@@ -273,7 +276,8 @@ async fn simulate_cluster<W: Workload>(
     let Shape { ids, non_voters, settings } = draw::<W>(&servers.launch, round, rng, statuses)?;
     let nodes = SimulatedNodes::launch(servers, &ids, &non_voters, &settings).await?;
     Ok(Cluster {
-        addresses: nodes.addresses(),
+        addresses: nodes.addresses(CLIENT).collect(),
+        controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !non_voters.contains(id)).collect(),
         nodes: Some(Servers::Simulated(Box::new(nodes))),
         can: servers.capabilities(),
         ids: ids.iter().map(|id| (*id, *id)).collect(),
@@ -331,5 +335,13 @@ fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Clust
     }
     nodes.is_used = true;
     let addresses = places.iter().map(|(node, place)| (*node, place.broker_address())).collect();
-    Ok(Cluster { nodes: Some(Servers::Launched(Box::new(nodes))), addresses, ids, ..Cluster::default() })
+    let controllers =
+        places.iter().filter_map(|(node, place)| Some((*node, place.controller_address()?))).collect();
+    Ok(Cluster {
+        nodes: Some(Servers::Launched(Box::new(nodes))),
+        addresses,
+        controllers,
+        ids,
+        ..Cluster::default()
+    })
 }

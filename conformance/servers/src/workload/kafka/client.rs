@@ -159,6 +159,8 @@ pub(super) struct Client {
     pub(super) reads_committed: bool,
     /// A node that it asks only when told to.
     pub(super) avoided: Option<Node>,
+    /// Whether it connects to the nodes' controller ports.
+    is_peer: bool,
     connections: BTreeMap<Node, Connection>,
     /// How many values it has made.
     values: u64,
@@ -172,9 +174,15 @@ impl Client {
             rng,
             connections: BTreeMap::new(),
             avoided: None,
+            is_peer: false,
             values: 0,
             reads_committed: false,
         }
+    }
+
+    /// A client of the nodes' controller ports.
+    pub(super) fn peer(&mut self) -> Self {
+        Self { is_peer: true, ..Self::new(&self.name, &self.shared, self.rng.fork()) }
     }
 
     /// A value that no other write has.
@@ -242,12 +250,9 @@ impl Client {
         if let Some(open) = self.connections.get(&node).filter(|connection| !connection.is_closed()) {
             return Ok(open.clone());
         }
-        let address = self
-            .shared
-            .context
-            .addresses
-            .get(&node)
-            .ok_or_else(|| Failure::Unsent("no such node".to_owned()))?;
+        let context = &self.shared.context;
+        let addresses = if self.is_peer { &context.controllers } else { &context.addresses };
+        let address = addresses.get(&node).ok_or_else(|| Failure::Unsent("no such node".to_owned()))?;
         let client_id = self.name.as_str().into();
         let config = ConnectionConfig {
             client_id,

@@ -19,7 +19,7 @@ use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
-    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
+    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority, peers,
     reassignments, retention, scripts, settling, strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
@@ -88,12 +88,13 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     last_faults(&ending.kafka, ending.nemesis).await
 }
 
-/// A run has no time for both in one cluster.
 async fn last_faults(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    // A run has no time for both in one cluster.
     match kafka.shared.context.has_voter_changes {
-        true => voters::run(kafka, nemesis).await,
-        false => unregistration::run(kafka, nemesis).await,
+        true => voters::run(kafka, nemesis).await?,
+        false => unregistration::run(kafka, nemesis).await?,
     }
+    peers::run(kafka, nemesis).await
 }
 
 impl Ending<'_, '_> {

@@ -13,6 +13,7 @@ mod isr_changes;
 mod lookups;
 mod members;
 mod minority;
+mod peers;
 mod producers;
 mod quorum;
 mod read_committed;

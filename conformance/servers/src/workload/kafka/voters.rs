@@ -35,7 +35,7 @@ const WITHOUT_MAJORITY: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(300);
 
 /// What AddRaftVoter needs of a controller.
-struct Voter {
+pub(super) struct Voter {
     node: Node,
     id: i32,
     directory: Uuid,
@@ -68,7 +68,10 @@ fn voter_ids(quorum: &PartitionData) -> Vec<i32> {
 }
 
 /// Also returns the controllers that the response has addresses of.
-async fn describe(client: &mut Client, wait: Duration) -> Result<(PartitionData, Vec<Voter>), Failure> {
+pub(super) async fn describe(
+    client: &mut Client,
+    wait: Duration,
+) -> Result<(PartitionData, Vec<Voter>), Failure> {
     let node = client.any_node();
     let response = client.ask(node, describe_quorum(), i16::MAX, wait).await?;
     check(response.error_code)?;
@@ -86,7 +89,7 @@ async fn describe(client: &mut Client, wait: Duration) -> Result<(PartitionData,
     Ok((quorum, voters))
 }
 
-async fn cluster_id(client: &mut Client, node: Node) -> Result<Option<Str>, Failure> {
+pub(super) async fn cluster_id(client: &mut Client, node: Node) -> Result<Option<Str>, Failure> {
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     Ok(client.ask(node, request, i16::MAX, TIMEOUT).await?.cluster_id)
 }

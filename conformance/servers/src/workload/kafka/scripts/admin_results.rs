@@ -4,10 +4,8 @@ use highwater_wire::messages::alter_partition_reassignments::request::Reassignab
 use highwater_wire::messages::create_partitions::request::CreatePartitionsAssignment;
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use highwater_wire::messages::delete_topics::request::DeleteTopicState;
-use highwater_wire::messages::list_partition_reassignments::request::ListPartitionReassignmentsTopics;
 use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
-    ListPartitionReassignmentsRequest,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
@@ -18,9 +16,6 @@ use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sorted};
 
 const UNKNOWN: i16 = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
 const INVALID: i16 = ErrorCode::INVALID_REQUEST.0;
-
-/// A partition's index, with its replicas and those that are being added and removed, each in the order of the response.
-type Move = (i32, [Vec<i32>; 3]);
 
 fn validating(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
     CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: true }
@@ -38,26 +33,6 @@ impl Script {
         let mut all = self.ok("a topic", self.metadata()).await?.partitions;
         all.sort_by_key(|it| it.partition_index);
         Ok(all.into_iter().map(|it| (it.leader_id, it.leader_epoch)).collect())
-    }
-
-    /// The topic's moves in a response about one partition of some topic, or about all.
-    async fn moves_among(&mut self, partition: Option<(Str, i32)>) -> Step<Vec<Move>> {
-        let topics = partition.map(|(name, index)| {
-            vec![ListPartitionReassignmentsTopics { name, partition_indexes: vec![index] }]
-        });
-        let all = self
-            .ok("some moves", ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics })
-            .await?
-            .topics;
-        same(
-            "whether a topic without moves is listed",
-            all.iter().any(|it| it.partitions.is_empty()),
-            false,
-        )?;
-        let own = all.into_iter().filter(|it| it.name == self.name).flat_map(|it| it.partitions);
-        Ok(sorted(
-            own.map(|it| (it.partition_index, [it.replicas, it.adding_replicas, it.removing_replicas])),
-        ))
     }
 }
 
@@ -242,17 +217,17 @@ pub(super) async fn listed_moves(s: &mut Script) -> Step {
     let (offline, index) = (s.partition.index, (s.partition.index + 1) % s.broker_ids().len() as i32);
     s.partition.index = index;
     s.ok("two new replicas", s.reassign(Some(&[third, lost]))).await?;
-    let pending = vec![(index, [vec![third, lost, next], sorted([third, lost]), vec![next]])];
+    let pending = vec![(index, vec![third, lost, next], sorted([third, lost]), vec![next])];
     same("a move among all", &s.moves_among(None).await?, &pending)?;
-    for partition in [(name.clone(), offline), (s.other("unknown").name, index)] {
-        same("the moves of another partition", s.moves_among(Some(partition)).await?, vec![])?;
+    for partitions in [(name.clone(), vec![offline]), (s.other("unknown").name, vec![index])] {
+        same("the moves of another partition", s.moves_among(Some(partitions)).await?, vec![])?;
     }
     for leader in [next, third] {
         if leader == third {
             s.until("a new replica", s.elect(PREFERRED, index), ErrorCode::ELECTION_NOT_NEEDED).await?;
         }
         s.await_partition("a partition during its move", (leader, sorted([next, third]), vec![lost])).await?;
-        same("a move after a change", &s.moves_among(Some((name.clone(), index))).await?, &pending)?;
+        same("a move after a change", &s.moves_among(Some((name.clone(), vec![index]))).await?, &pending)?;
     }
 
     s.await_stage(Stage::StillLost).await?;

@@ -2,7 +2,6 @@
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::alter_partition_reassignments::request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -11,6 +10,7 @@ use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
     ProduceRequest,
 };
+use highwater_wire::{ErrorCode, Str};
 
 use super::script::{Script, needs};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNCLEAN, UNKNOWN_BROKER, creating};
@@ -20,7 +20,7 @@ use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 /// A partition's leader, ISR and offline replicas.
 type State = (i32, Vec<i32>, Vec<i32>);
 
-/// A partition's index, with its replicas and those that are being added and removed.
+/// A partition's index, with its replicas and those that are being added and removed, each in the order of the response.
 type Reassignment = (i32, Vec<i32>, Vec<i32>, Vec<i32>);
 
 /// Time for a controller to elect wrongly.
@@ -91,17 +91,27 @@ impl Script {
     }
 
     pub(super) async fn reassignments(&mut self) -> Step<Vec<Reassignment>> {
-        let partition_indexes = (0..self.broker_ids().len() as i32).collect();
-        let topics =
-            Some(vec![ListPartitionReassignmentsTopics { name: self.name.clone(), partition_indexes }]);
-        let all = self
-            .ok("a topic", ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics })
-            .await?
-            .topics;
-        let all = all.into_iter().flat_map(|topic| topic.partitions);
-        Ok(sorted(
-            all.map(|it| (it.partition_index, sorted(it.replicas), it.adding_replicas, it.removing_replicas)),
-        ))
+        let indexes = (0..self.broker_ids().len() as i32).collect();
+        self.moves_among(Some((self.name.clone(), indexes))).await
+    }
+
+    /// The topic's moves in a response about these partitions of some topic, or about all.
+    pub(super) async fn moves_among(
+        &mut self,
+        partitions: Option<(Str, Vec<i32>)>,
+    ) -> Step<Vec<Reassignment>> {
+        let topics = partitions.map(|(name, partition_indexes)| {
+            vec![ListPartitionReassignmentsTopics { name, partition_indexes }]
+        });
+        let request = ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics };
+        let all = self.ok("some moves", request).await?.topics;
+        same(
+            "whether a topic without moves is listed",
+            all.iter().any(|it| it.partitions.is_empty()),
+            false,
+        )?;
+        let own = all.into_iter().filter(|it| it.name == self.name).flat_map(|it| it.partitions);
+        Ok(sorted(own.map(|it| (it.partition_index, it.replicas, it.adding_replicas, it.removing_replicas))))
     }
 }
 
@@ -183,7 +193,7 @@ pub(super) async fn pending_reassignments(s: &mut Script) -> Step {
         s.partition.index = index;
         s.ok("a lost broker", s.reassign(Some(&[lost]))).await?;
     }
-    let pending = |index, from| (index, sorted([lost, from]), vec![lost], vec![from]);
+    let pending = |index, from| (index, vec![lost, from], vec![lost], vec![from]);
     same("the moves", s.reassignments().await?, sorted([pending(moved, next), pending(kept, third)]))?;
     s.append(s.produce_one("during"), 1).await?;
     s.ok("a move", s.reassign(None)).await?;

@@ -85,7 +85,7 @@ pub(super) const GROUPS: Requirement =
     ("clients/responses/4", "that requests about groups get Kafka's responses");
 const TRANSACTIONS: Requirement =
     ("clients/responses/5", "that requests about transactions get Kafka's responses");
-const REPLICAS: Requirement =
+pub(super) const REPLICAS: Requirement =
     ("clients/responses/9", "that replicas are elected, truncate and catch up as in Kafka");
 
 impl Scripted for Kafka {

@@ -1,0 +1,231 @@
+//! Plays brokers and voters at the controller ports, for the rules that real peers meet only in rare interleavings.
+//!
+//! It leaves the cluster unusable, so it comes last.
+
+mod brokers;
+mod candidates;
+mod followers;
+mod messages;
+
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::targets::Capability;
+use highwater_proxy::Messages;
+use highwater_wire::messages::broker_registration::request::{Feature, Listener};
+use highwater_wire::messages::{BrokerRegistrationRequest, VoteRequest};
+use highwater_wire::{Str, Uuid};
+
+use super::Kafka;
+use super::client::{Client, Failure, TIMEOUT};
+use super::voters::{cluster_id, describe};
+use crate::features::api_versions;
+use crate::workload::{Completed, Nemesis, Requirement, Stop, Workload};
+use messages::{QuorumRequest, Replica, Reply};
+
+const BROKERS: &str = "played-brokers";
+const FOLLOWERS: &str = "played-followers";
+const CANDIDATES: &str = "played-candidates";
+
+/// An offset beyond every log's end.
+const FAR: i64 = 1 << 40;
+
+/// How long a controller may take for what needs no election.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// The first version of Vote with pre-votes (KIP-996).
+const WITH_PRE_VOTE: i16 = 2;
+
+/// Why a sequence ends early.
+enum Halt {
+    Stop(Stop),
+    LeftOut(String),
+}
+
+impl From<Stop> for Halt {
+    fn from(stop: Stop) -> Self {
+        Self::Stop(stop)
+    }
+}
+
+/// What a peer must know of the cluster.
+struct Cluster {
+    id: Str,
+    /// Each allows only its finalized level, if it has one.
+    features: Vec<Feature>,
+    /// For played brokers. It has the controller's own address, under a name that no node connects to.
+    listener: Listener,
+    epoch: i32,
+    /// The active controller.
+    node: Node,
+    leader: Replica,
+    followers: Vec<Replica>,
+}
+
+struct Peers<'a, 'n> {
+    nemesis: &'a mut Nemesis<'n, Op>,
+    /// Connects to the controller ports.
+    client: Client,
+    cluster: Cluster,
+}
+
+pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    let mut client = kafka.client("peer");
+    let record = |names: &[&str], completed: Completed| {
+        let statuses = &kafka.shared.context.statuses;
+        names.iter().for_each(|name| statuses.record_sequence(name, completed.clone().err()));
+    };
+    if let Err(why) = is_possible(kafka, nemesis, &mut client).await? {
+        record(&[BROKERS, FOLLOWERS, CANDIDATES], Err(why));
+        return Ok(());
+    }
+    record(&[BROKERS], brokers::run(&mut client, nemesis).await?);
+
+    if nemesis.voters() < 3 || !nemesis.can(Capability::Processes) {
+        let why = "a cluster with three voters that can be killed is needed";
+        record(&[FOLLOWERS, CANDIDATES], Err(why.to_owned()));
+        return Ok(());
+    }
+    candidates::ask_live_voters(&mut client, nemesis).await?;
+    let cluster = Cluster::find(&mut client, nemesis).await?;
+    if cluster.followers.len() < 2 {
+        record(&[FOLLOWERS, CANDIDATES], Err("the quorum has fewer than three voters".to_owned()));
+        return Ok(());
+    }
+    // The proxies cannot count the played voters.
+    nemesis.messages().inspect(Messages::allow_voter_changes);
+    nemesis.kill(&nemesis.others(cluster.node))?;
+    let (mut peers, mut committed) = (Peers { nemesis, client: client.peer(), cluster }, None);
+    record(&[FOLLOWERS], completed(peers.play_followers(&mut committed).await)?);
+    let played = match committed {
+        Some(committed) => peers.play_candidates(committed).await,
+        None => Err(Halt::LeftOut("an unplanned election came between".to_owned())),
+    };
+    record(&[CANDIDATES], completed(played)?);
+    Ok(())
+}
+
+async fn is_possible(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    client: &mut Client,
+) -> Result<Completed, Stop> {
+    let Some(node) = kafka.shared.context.controllers.keys().next() else {
+        return Ok(Err("the launch file has no port named controller".to_owned()));
+    };
+    if !kafka.shared.support().is_current {
+        return Ok(Err("it needs the APIs of Kafka 4.1".to_owned()));
+    }
+    kafka.await_health(nemesis).await?;
+    let mut peer = client.peer();
+    let mut look = async || {
+        if peer.version::<VoteRequest>(*node, i16::MAX).await? < WITH_PRE_VOTE {
+            return Err(Failure::Unsupported("pre-votes"));
+        }
+        Cluster::of(client).await.map(drop)
+    };
+    let is_decided = async || match look().await {
+        Err(failure) if !failure.is_unsupported() && !matches!(failure, Failure::Unsent(_)) => {
+            Err(failure.to_string())
+        }
+        result => Ok(result.map_err(|failure| failure.to_string())),
+    };
+    nemesis.until("a description of the quorum", is_decided).await
+}
+
+fn completed(played: Result<(), Halt>) -> Result<Completed, Stop> {
+    match played {
+        Ok(()) => Ok(Ok(())),
+        Err(Halt::LeftOut(why)) => Ok(Err(why)),
+        Err(Halt::Stop(stop)) => Err(stop),
+    }
+}
+
+impl Cluster {
+    async fn find(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
+        let look = async || Self::of(client).await.map_err(|failure| failure.to_string());
+        nemesis.until("a description of the quorum", look).await
+    }
+
+    async fn of(client: &mut Client) -> Result<Self, Failure> {
+        let (quorum, _) = describe(client, TIMEOUT).await?;
+        let (mut followers, mut leader) = (Vec::new(), None);
+        for voter in &quorum.current_voters {
+            let node = client.node_of(voter.replica_id);
+            let node = node.filter(|node| client.shared.context.controllers.contains_key(node));
+            let node = node.ok_or(Failure::Unsupported("voters that are brokers too"))?;
+            let replica = Replica { id: voter.replica_id, directory: voter.replica_directory_id };
+            match replica.id == quorum.leader_id {
+                true => leader = Some((node, replica)),
+                false => followers.push(replica),
+            }
+        }
+        let (node, leader) = leader.ok_or_else(|| Failure::missing("leader"))?;
+        let id = cluster_id(client, node).await?.ok_or(Failure::Unsupported("cluster id"))?;
+        let versions = client.ask(node, api_versions(), i16::MAX, TIMEOUT).await?;
+        let features = versions.supported_features.iter().map(|supported| {
+            let finalized = versions.finalized_features.iter().find(|it| it.name == supported.name);
+            let level = finalized.map(|it| it.max_version_level);
+            Feature {
+                name: supported.name.clone(),
+                min_supported_version: level.unwrap_or(supported.min_version),
+                max_supported_version: level.unwrap_or(supported.max_version),
+            }
+        });
+        let (host, port) = client.shared.context.controllers[&node].rsplit_once(':').unwrap_or_default();
+        let listener = Listener {
+            name: "PLAYED".into(),
+            host: host.into(),
+            port: port.parse().unwrap_or_default(),
+            security_protocol: 0,
+        };
+        Ok(Self {
+            id,
+            features: features.collect(),
+            listener,
+            epoch: quorum.leader_epoch,
+            node,
+            leader,
+            followers,
+        })
+    }
+
+    fn registration(&self, broker_id: i32) -> BrokerRegistrationRequest {
+        BrokerRegistrationRequest {
+            broker_id,
+            cluster_id: self.id.clone(),
+            incarnation_id: played_uuid(broker_id),
+            listeners: vec![self.listener.clone()],
+            features: self.features.clone(),
+            rack: None,
+            log_dirs: vec![played_uuid(broker_id)],
+            ..Default::default()
+        }
+    }
+}
+
+/// An id that is not reserved, and that no node has.
+fn played_uuid(number: i32) -> Uuid {
+    Uuid((1 << 100) | u128::from(number.unsigned_abs()))
+}
+
+impl Peers<'_, '_> {
+    /// Asks the only node that runs. A request to the quorum may be repeated, so it is until the node responds.
+    async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Stop> {
+        let (client, node) = (&mut self.client, self.cluster.node);
+        let attempt = async || {
+            let response = client.ask(node, request.clone(), i16::MAX, TIMEOUT).await;
+            response.map(R::reply).map_err(|failure| failure.to_string())
+        };
+        self.nemesis.until(&format!("a response to {:?} at n{node}", R::API_KEY), attempt).await
+    }
+
+    fn require(&self, requirement: Requirement, holds: bool, found: &str) -> Result<(), Halt> {
+        if holds {
+            return Ok(());
+        }
+        let found = format!("with the suite in place of the other voters, n{} {found}", self.cluster.node);
+        Err(Stop::Violated(requirement, found).into())
+    }
+}
