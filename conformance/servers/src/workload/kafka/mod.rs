@@ -19,6 +19,7 @@ mod quorum;
 mod read_committed;
 mod readers;
 mod reassignments;
+mod reconfiguration;
 mod retention;
 mod scripts;
 mod sessions;
@@ -26,6 +27,7 @@ mod settling;
 mod shutdown;
 mod strict_offsets;
 mod support;
+mod topic_settings;
 mod topics;
 mod transactions;
 mod transform;
@@ -87,6 +89,14 @@ const CLASSIC_GROUP_SIZE: &str = "group.max.size";
 const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
 const AUTO_CREATION: &str = "auto.create.topics.enable";
 const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
+const PARTITIONS: &str = "num.partitions";
+const REPLICAS: &str = "default.replication.factor";
+const RACK: &str = "broker.rack";
+const RETENTION_MINUTES: &str = "log.retention.minutes";
+const ROLL: &str = "log.roll.ms";
+const FETCH_BYTES: &str = "fetch.max.bytes";
+const PAGE_SIZE: &str = "max.request.partition.size.limit";
+const REQUEST_BYTES: &str = "socket.request.max.bytes";
 
 /// What the clients know together.
 #[derive(Debug)]
@@ -335,7 +345,7 @@ impl Workload for Kafka {
             (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
             ("log.cleaner.backoff.ms", "500".to_owned()),
             ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
-            ("log.roll.ms", one_of(&[4000, 10_000])),
+            (ROLL, one_of(&[4000, 10_000])),
             ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),
             ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
             ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
@@ -355,6 +365,15 @@ impl Workload for Kafka {
             (AUTO_CREATION, "true".to_owned()),
             (GROUP_SIZE, MEMBERS_MAX.to_string()),
             (CLASSIC_GROUP_SIZE, MEMBERS_MAX.to_string()),
+            // These differ from the defaults, and matter only to the scripts about them.
+            (PARTITIONS, "3".to_owned()),
+            (REPLICAS, nodes.min(2).to_string()),
+            (RACK, "rack-1".to_owned()),
+            (RETENTION_MINUTES, "10100".to_owned()),
+            ("log.retention.hours", "200".to_owned()),
+            (FETCH_BYTES, "1100000".to_owned()),
+            (PAGE_SIZE, "25".to_owned()),
+            (REQUEST_BYTES, "5000000".to_owned()),
         ]
     }
 

@@ -6,7 +6,7 @@ use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic
 use highwater_wire::messages::describe_topic_partitions::request::{Cursor, TopicRequest};
 use highwater_wire::messages::{
     DescribeClusterRequest, DescribeConfigsRequest, DescribeLogDirsRequest, DescribeTopicPartitionsRequest,
-    FindCoordinatorRequest,
+    FindCoordinatorRequest, MetadataRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -15,11 +15,11 @@ use super::script::{HOUR_MS, Script};
 use super::topics::{DELETE, SET};
 use crate::client::now;
 use crate::workload::kafka::admin::TOPIC;
+use crate::workload::kafka::topic_settings::OF_CLUSTER;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
-/// The type of a broker in requests about settings, and the source of a default of all brokers.
-pub(super) const BROKER: i8 = 4;
-const OF_CLUSTER: i8 = 3;
+/// The type of a broker in requests about settings.
+pub(in crate::workload::kafka) const BROKER: i8 = 4;
 
 /// The type of a controller's endpoint.
 const CONTROLLER: i8 = 2;
@@ -31,6 +31,19 @@ pub(super) async fn brokers(s: &mut Script) -> Step {
     let replicas = s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default();
     let request = DescribeClusterRequest { endpoint_type: CONTROLLER, ..Default::default() };
     s.gets("a controller's endpoint", request, ErrorCode::MISMATCHED_ENDPOINT_TYPE).await?;
+    let request = DescribeClusterRequest { endpoint_type: 9, ..Default::default() };
+    s.gets("an unknown type of endpoint", request, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE).await?;
+    for is_wanted in [false, true] {
+        let request =
+            DescribeClusterRequest { include_cluster_authorized_operations: is_wanted, ..Default::default() };
+        let described = s.ok("the cluster's operations", request).await?.cluster_authorized_operations;
+        same("whether operations are listed", described > 0, is_wanted)?;
+        // Later versions lack the field.
+        s.version = Some(10);
+        let request = MetadataRequest { include_cluster_authorized_operations: is_wanted, ..s.metadata() };
+        let listed = s.whole("the cluster's operations", request).await?.cluster_authorized_operations;
+        same("the cluster's operations", listed, described)?;
+    }
     let mut first = None;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;

@@ -134,7 +134,8 @@ pub(super) async fn redirections(s: &mut Script) -> Step {
     s.append(s.produce_one("k"), 1).await?;
     let (id, epoch) = (s.id_of(leader), s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch);
     let brokers = s.whole("the brokers", s.metadata()).await?.brokers.into_iter();
-    let address: Vec<_> = brokers.filter(|it| it.node_id == id).map(|it| (id, it.host, it.port)).collect();
+    let address: Vec<_> =
+        brokers.filter(|it| it.node_id == id).map(|it| (id, it.host, it.port, it.rack)).collect();
     let (moved, fenced) = (ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH);
     macro_rules! redirects {
         ($node:expr, $version:expr, $request:expr, $partitions:ident, $code:expr) => {
@@ -150,7 +151,10 @@ pub(super) async fn redirections(s: &mut Script) -> Step {
                             (it.error_code, it.current_leader.leader_id, it.current_leader.leader_epoch)
                         }),
                         Vec::from_iter(
-                            found.node_endpoints.into_iter().map(|it| (it.node_id, it.host, it.port)),
+                            found
+                                .node_endpoints
+                                .into_iter()
+                                .map(|it| (it.node_id, it.host, it.port, it.rack)),
                         ),
                     )
                 },

@@ -23,7 +23,7 @@ fn frame(key: i16, version: i16, correlation: i32, rest: &[u8]) -> Vec<u8> {
 }
 
 /// The start of the next response, in 16-bit numbers. It is empty if the connection ends instead.
-async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16> {
+pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16> {
     let mut bytes = vec![0; stream.read_u32().await.unwrap_or(0).min(RESPONSE_BYTES_MAX) as usize];
     if stream.read_exact(&mut bytes).await.is_err() {
         bytes.clear();
@@ -32,7 +32,10 @@ async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16
 }
 
 /// Opens a connection, and sends these pieces with pauses between them.
-async fn send(s: &mut Script, pieces: &[&[u8]]) -> Step<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+pub(super) async fn send(
+    s: &mut Script,
+    pieces: &[&[u8]],
+) -> Step<impl AsyncRead + AsyncWrite + Unpin + use<>> {
     let (node, context) = (s.client.any_node(), &s.client.shared.context);
     let (address, connector) = (context.addresses[&node].clone(), context.connector.clone());
     let sent = async {

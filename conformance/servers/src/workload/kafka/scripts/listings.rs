@@ -22,6 +22,9 @@ const NEWEST_METADATA: i16 = 13;
 /// The first version of FindCoordinator with several keys.
 const SEVERAL_KEYS: i16 = 4;
 
+/// The keys of Vote, AlterPartition, Envelope and the other requests that nodes send to controllers.
+const CONTROLLER_APIS: [i16; 12] = [52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
+
 fn named(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
 }
@@ -265,6 +268,16 @@ pub(super) async fn api_versions(s: &mut Script) -> Step {
     let node = s.client.any_node();
     s.node = Some(node);
     let newest = s.ok("the newest version", request.clone()).await?;
+    let of_controllers = newest.api_keys.iter().find(|it| CONTROLLER_APIS.contains(&it.api_key));
+    same("an API that only controllers serve", of_controllers, None)?;
+    for (text, is_valid) in [("a-1.B", true), ("", false), ("-a", false), ("a.", false), ("a_b", false)] {
+        let code = if is_valid { ErrorCode::NONE } else { ErrorCode::INVALID_REQUEST };
+        let named = ApiVersionsRequest { client_software_name: text.into(), ..request.clone() };
+        for request in [named, ApiVersionsRequest { client_software_version: text.into(), ..request.clone() }]
+        {
+            s.gets(&format!("the software {text:?}"), request, code).await?;
+        }
+    }
     for it in &newest.finalized_features {
         let range = newest.supported_features.iter().find(|range| range.name == it.name);
         let is_supported = range

@@ -8,7 +8,9 @@ mod cluster;
 mod compacted_logs;
 mod connections;
 mod consumer_groups;
+mod descriptions;
 mod distant_logs;
+mod drawn_settings;
 mod features;
 mod fetches;
 mod followers;
@@ -72,7 +74,9 @@ use super::client::Failure;
 use crate::workload::nemesis::RECOVERY;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
+pub(super) use cluster::BROKER;
 use script::Script;
+pub(super) use topics::{DELETE, SET};
 
 const RECORDS: Requirement = ("clients/responses/1", "that writes, reads and lookups get Kafka's responses");
 const CLEANUP: Requirement = (
@@ -103,6 +107,7 @@ impl Scripted for Kafka {
         RECORDS => producer_states::{random_producers};
         RECORDS => connections::{pipelining, session_updates};
         RECORDS => frames::{invalid_frames};
+        RECORDS => drawn_settings::{largest_fetch, largest_request};
         RECORDS => odd_reads::{odd_reads};
         RECORDS => stale_names::{stale_names};
         RECORDS => indexes::{sparse_indexes};
@@ -121,6 +126,8 @@ impl Scripted for Kafka {
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
         TOPICS => reloads::{reloaded_topics};
+        TOPICS => descriptions::{described_topics, described_brokers, refused_changes};
+        TOPICS => drawn_settings::{default_counts, racks, largest_page};
         TOPICS => features::{features};
         TOPICS => listings::{metadata_versions, topic_selections, internal_topics, api_versions};
         TOPICS => admin_results::{creation_results, deletion_versions, election_results, listed_moves};

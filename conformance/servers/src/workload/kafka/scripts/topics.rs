@@ -23,22 +23,20 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 use super::script::Script;
 use crate::workload::kafka::AUTO_CREATION;
 use crate::workload::kafka::admin::TOPIC;
+pub(super) use crate::workload::kafka::topic_settings::OF_TOPIC;
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::recorder::lock;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 
 /// The operations of IncrementalAlterConfigs.
-pub(super) const SET: i8 = 0;
-pub(super) const DELETE: i8 = 1;
+pub(in crate::workload::kafka) const SET: i8 = 0;
+pub(in crate::workload::kafka) const DELETE: i8 = 1;
 pub(super) const APPEND: i8 = 2;
 pub(super) const SUBTRACT: i8 = 3;
 
 /// The types of ElectLeaders.
 pub(super) const PREFERRED: i8 = 0;
 pub(super) const UNCLEAN: i8 = 1;
-
-/// The source of a setting that the topic itself has.
-pub(super) const OF_TOPIC: i8 = 1;
 
 pub(super) const UNKNOWN_BROKER: i32 = 9999;
 pub(super) const TIMEOUT_MS: i32 = 30_000;
