@@ -343,6 +343,8 @@ impl Workload for Kafka {
             ("transaction.remove.expired.transaction.cleanup.interval.ms", "2000".to_owned()),
             ("producer.id.expiration.check.interval.ms", "500".to_owned()),
             (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
+            // No pass is slowed down much, unless its bytes are miscounted.
+            ("log.cleaner.io.max.bytes.per.second", "500000000".to_owned()),
             ("log.cleaner.backoff.ms", "500".to_owned()),
             ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
             (ROLL, one_of(&[4000, 10_000])),

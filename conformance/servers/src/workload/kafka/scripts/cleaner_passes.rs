@@ -16,7 +16,7 @@ use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
 /// The attribute that makes a batch's base timestamp its delete horizon (KIP-534).
 const DELETE_HORIZON: i16 = 0x40;
 
-fn horizon(header: BatchHeader) -> Option<i64> {
+pub(super) fn horizon(header: BatchHeader) -> Option<i64> {
     (header.attributes & DELETE_HORIZON != 0).then_some(header.base_timestamp)
 }
 

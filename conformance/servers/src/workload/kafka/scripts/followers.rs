@@ -9,6 +9,7 @@ use highwater_wire::messages::fetch::request::ReplicaState;
 use tokio::time::Instant;
 
 use super::script::{LONG_MS, Script};
+use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{End, Roles, Stage, Step, same, sleep_ms, sorted};
 
 /// Two such times between fetches are less than any useful `replica.lag.time.max.ms`.
@@ -110,4 +111,26 @@ pub(super) async fn uncounted_fetches(s: &mut Script) -> Step {
         sorted([spare, lagging]),
     )?;
     same("the ISR after fetches that do not count", s.isr_at(spare).await?, vec![spare])
+}
+
+/// A follower is told where its log diverges, also if its last epoch is older than all in the leader's log (KIP-595).
+pub(super) async fn diverging_followers(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    s.create_replicas(&[lagging, spare], &[]).await?;
+    s.move_to(&[spare, lagging]).await?;
+    s.append(s.produce_one("a"), 0).await?;
+    let epoch = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    s.await_stage(Stage::Lagging).await?;
+    for (offset, last, expected) in [(1, 0, (0, 0)), (5, 0, (0, 0)), (2, epoch, (epoch, 1))] {
+        let found = s
+            .read("a follower that diverges", s.follower_fetch((lagging, -1), offset, (epoch, last)))
+            .await?;
+        let (end, batches) = (&found.diverging_epoch, whole_batches(&found).count());
+        same(
+            "a follower's diverging epoch, and its batches",
+            ((end.epoch, end.end_offset), batches),
+            (expected, 0),
+        )?;
+    }
+    Ok(())
 }

@@ -15,7 +15,7 @@ use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 pub(super) const TERMS: [Stage; 4] = [Stage::Healthy, Stage::Isolated, Stage::Rejoined, Stage::Restarted];
 
 /// More than the default of `message.max.bytes`.
-const OVERSIZE: usize = 1_100_000;
+pub(super) const OVERSIZE: usize = 1_100_000;
 
 impl Script {
     /// Another group with an offset. If a coordinator will be cut off, it is this group's.

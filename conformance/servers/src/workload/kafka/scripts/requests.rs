@@ -108,6 +108,20 @@ requests! {
     DescribeTopicPartitionsRequest, Any, 0, m::DescribeTopicPartitionsResponse, |it| Some((it.topics.first()?.error_code, it));
     DescribeLogDirsRequest, Any, 4, m::DescribeLogDirsResponse, first!();
     FindCoordinatorRequest, Any, 6, m::find_coordinator::response::Coordinator, first!(coordinators);
+    AlterReplicaLogDirsRequest, Any, 2, m::alter_replica_log_dirs::response::AlterReplicaLogDirPartitionResult, first!(results.partitions);
+
+    DescribeClientQuotasRequest, Any, 1, m::DescribeClientQuotasResponse, first!();
+    AlterClientQuotasRequest, Any, 1, m::AlterClientQuotasResponse, |it| Some((any_error(0, it.entries.iter().map(|one| one.error_code)), it));
+    DescribeUserScramCredentialsRequest, Any, 0, m::DescribeUserScramCredentialsResponse, first!();
+    AlterUserScramCredentialsRequest, Any, 0, m::AlterUserScramCredentialsResponse, |it| {
+        let temporary = it.results.iter().map(|one| one.error_code).filter(|code| ErrorCode(*code).is_retriable());
+        Some((any_error(0, temporary), it))
+    };
+    DescribeAclsRequest, Any, 3, m::DescribeAclsResponse, first!();
+    CreateAclsRequest, Any, 3, m::CreateAclsResponse, |it| Some((it.results.first()?.error_code, it));
+    DeleteAclsRequest, Any, 3, m::DeleteAclsResponse, |it| Some((it.filter_results.first()?.error_code, it));
+    SaslHandshakeRequest, Any, 1, m::SaslHandshakeResponse, first!();
+    SaslAuthenticateRequest, Any, 2, m::SaslAuthenticateResponse, first!();
 
     JoinGroupRequest, Group, 9, m::JoinGroupResponse, first!();
     SyncGroupRequest, Group, 5, m::SyncGroupResponse, first!();

@@ -7,7 +7,7 @@ use highwater_wire::messages::FindCoordinatorRequest;
 use super::script::Script;
 use super::topics::{NO_ROLL_BY_AGE, PREFERRED};
 use crate::workload::kafka::view;
-use crate::workload::scripts::{End, Step, eventually};
+use crate::workload::scripts::{End, Stage, Step, eventually};
 
 /// How many names are tried for one with a given coordinator.
 const NAMES_MAX: usize = 30;
@@ -16,6 +16,12 @@ impl Script {
     /// A node's id in Kafka's protocol.
     pub(super) fn id_of(&self, node: Node) -> i32 {
         self.client.shared.context.ids[&node]
+    }
+
+    /// The nodes that run in this stage, which is not one of those between the loss of a node and the restart.
+    pub(super) fn running_nodes(&self, stage: Stage) -> Vec<Node> {
+        let lost = self.attempt.lost().ok().filter(|_| stage == Stage::NodeLost);
+        self.client.shared.context.nodes().into_iter().filter(|node| Some(*node) != lost).collect()
     }
 
     /// Creates the script's topic, with one partition on these nodes. The first leads.
