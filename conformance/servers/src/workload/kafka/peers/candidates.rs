@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::followers::FENCES;
 use super::messages::{LogEnd, QuorumRequest, Replica, Reply, pre};
-use super::{Cluster, FAR, Halt, Peers, played_uuid};
+use super::{Cluster, FAR, Halt, Peers, is_unencoded, played_uuid};
 use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::{Client, Failure, TIMEOUT};
 use crate::workload::{Nemesis, Requirement, Stop};
@@ -289,6 +289,6 @@ impl Voter<'_, '_, '_> {
         let holds = (reply.code, reply.is_granted, reply.epoch) == (code.0, is_granted, expected.epoch)
             && (reply.leader == leader || self.has_leader_resigned && reply.leader.is_none());
         let found = format!("responded to {:?} for {what} with {reply}, instead of {expected}", R::API_KEY);
-        self.peers.require(requirement, holds, &found)
+        self.peers.require(requirement, holds || is_unencoded::<R>(&reply), &found)
     }
 }

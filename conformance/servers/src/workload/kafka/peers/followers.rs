@@ -8,7 +8,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;
 
 use super::messages::{QuorumRequest, Replica};
-use super::{FAR, Halt, PATIENCE, Peers, played_uuid};
+use super::{FAR, Halt, PATIENCE, Peers, is_unencoded, played_uuid};
 use crate::probe::OBSERVER;
 use crate::workload::Requirement;
 use crate::workload::deadline::POLL;
@@ -199,6 +199,7 @@ impl Peers<'_, '_> {
             return Err(Halt::LeftOut("the controller resigned too soon".to_owned()));
         }
         let found = format!("responded to {:?} for {what} with {reply}, instead of {code}", R::API_KEY);
-        self.require(requirement, reply.code == code.0, &found).map(|()| reply.fetched)
+        self.require(requirement, reply.code == code.0 || is_unencoded::<R>(&reply), &found)
+            .map(|()| reply.fetched)
     }
 }

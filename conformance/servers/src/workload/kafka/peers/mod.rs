@@ -15,7 +15,7 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_proxy::Messages;
 use highwater_wire::messages::broker_registration::request::{Feature, Listener};
 use highwater_wire::messages::{BrokerRegistrationRequest, VoteRequest};
-use highwater_wire::{Str, Uuid};
+use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 
 use super::Kafka;
 use super::client::{Client, Failure, TIMEOUT};
@@ -208,6 +208,11 @@ impl Cluster {
 /// An id that is not reserved, and that no node has.
 fn played_uuid(number: i32) -> Uuid {
     Uuid((1 << 100) | u128::from(number.unsigned_abs()))
+}
+
+/// Kafka 4.3.1 fails to encode any refusal of FetchSnapshot, and responds with an unknown error instead.
+fn is_unencoded<R: QuorumRequest>(reply: &Reply) -> bool {
+    R::API_KEY == ApiKey::FetchSnapshot && reply.code == ErrorCode::UNKNOWN_SERVER_ERROR.0
 }
 
 impl Peers<'_, '_> {
