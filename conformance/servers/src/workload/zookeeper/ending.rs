@@ -156,7 +156,7 @@ impl ZooKeeper {
         let read = tokio::join!(reader.call_on(learner, vec![sync(), Op::GetData(on(path))]), release).0;
         reader.close().await;
         self.await_health(nemesis).await?;
-        Ok(written.and(read).map(drop).map_err(|_| "the writes took longer than `syncLimit`".to_owned()))
+        Ok(written.and(read).map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}")))
     }
 
     /// Writes arrive while earlier ones are flushed, and none follows them. A retry would set them going, so a whole series must succeed.

@@ -18,6 +18,7 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::time::{Instant, sleep};
 
 use super::connection::{Broken, Connection, frame};
+use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
 use crate::workload::{Completed, Requirement};
 use wire::{LOOKING, PATIENCE, QUIET, Vote, greeting};
@@ -69,7 +70,12 @@ struct Peers {
 
 pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     if !workload.context.is_shared {
-        workload.context.statuses.record_sequence("played-peers", play(nemesis).await?.err());
+        // Older releases have other rules for elections.
+        let completed = match workload.requests.layout.release >= CURRENT {
+            true => play(nemesis).await?,
+            false => Err("the servers do not report 3.9 or later".to_owned()),
+        };
+        workload.context.statuses.record_sequence("played-peers", completed.err());
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
 
 /// Earlier releases lack some requests, and check fewer ACLs.
-const CURRENT: (u32, u32) = (3, 9);
+pub(super) const CURRENT: (u32, u32) = (3, 9);
 
 const ZNODES: Requirement = ("clients/responses/6", "that requests about znodes get ZooKeeper's responses");
 const ACLS: Requirement = ("clients/responses/7", "that ACLs allow and deny what they do in ZooKeeper");
