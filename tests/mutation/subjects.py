@@ -95,7 +95,7 @@ BROKER = Subject(
     launch="reference.toml",
     workload="workload-kafka",
     samples=(60, 120),
-    clusters=10,
+    clusters=12,
 )
 
 COORDINATION = Subject(

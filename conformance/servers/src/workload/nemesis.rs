@@ -295,6 +295,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         Ok(OwnRule::new(messages, self.record_rule(text)?))
     }
 
+    /// Writes into the history that the caller's own rules have ended. Some checks wait for that.
+    pub(super) fn record_release(&self) {
+        self.record_text(Action::Release, None);
+    }
+
     /// Writes a rule into the history, for a caller that sets it itself.
     pub(super) fn record_rule(&self, text: &str) -> Result<Rule, Stop> {
         let rule: Rule = text

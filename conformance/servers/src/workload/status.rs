@@ -121,7 +121,12 @@ impl Statuses {
 
     /// Notes a violation that the history does not show, and after which the round goes on.
     pub(super) fn violate(&self, requirement: Requirement, found: String) {
-        lock(&self.0).violated.push((requirement, found, highwater_net::event_time()));
+        self.violate_at(requirement, found, highwater_net::event_time());
+    }
+
+    /// The same for one that was seen earlier.
+    pub(super) fn violate_at(&self, requirement: Requirement, found: String, time: std::time::Instant) {
+        lock(&self.0).violated.push((requirement, found, time));
     }
 
     /// Each with its time.

@@ -92,11 +92,19 @@ pub fn run(
     let workloads = if runner.searches_beside_workload() {
         let [searcher, worker] =
             [SEARCHES_BESIDE, threads - SEARCHES_BESIDE].map(|threads| Runner { threads, ..runner.clone() });
-        std::thread::scope(|scope| {
-            let searches = scope.spawn(|| searcher.searches(&mut explored));
+        let mut beside = explored.clone();
+        let workloads = std::thread::scope(|scope| {
+            let searches = scope.spawn(|| searcher.searches(&mut beside));
             let workloads = worker.workloads();
             searches.join().unwrap_or_else(|panic| resume_unwind(panic)).and(workloads)
-        })?
+        })?;
+        // The workload's load may have kept a schedule from its verdict.
+        let was_crowded = beside.cases.iter().any(|case| case.verdict == Verdict::Inconclusive);
+        match was_crowded && observer.goes_on() && !is_violated.load(Relaxed) {
+            true => runner.searches(&mut explored)?,
+            false => explored = beside,
+        }
+        workloads
     } else {
         let workloads = runner.workloads()?;
         runner.searches(&mut explored)?;

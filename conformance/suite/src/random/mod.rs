@@ -267,15 +267,18 @@ impl Shared<'_> {
             }
             let tree = self.draw(number);
             let mut head = head(self.plan, &self.can, number);
-            let mut attempt = || tree.current().play(&head, builder.as_mut(), self.plan.seed);
-            let mut online_run = match timing::is_real_time(self.target, &self.can, &head) {
-                true => timing::confirmed(false, attempt, |run| &mut run.played.verdict).0,
-                false => attempt(),
+            let mut play = |head: &Scenario| {
+                let mut attempt = || tree.current().play(head, builder.as_mut(), self.plan.seed);
+                match timing::is_real_time(self.target, &self.can, head) {
+                    true => timing::confirmed(false, attempt, |run| &mut run.played.verdict).0,
+                    false => attempt(),
+                }
             };
+            let mut online_run = play(&head);
             if matches!(online_run.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
                 // The target does not support five voters.
                 head.quorum.truncate(3);
-                online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+                online_run = play(&head);
             }
             let Tally { counts, failed, hits, incomplete } = &mut *tally();
             counts.add(&online_run);

@@ -278,7 +278,7 @@ fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Par
 impl Workload for Kafka {
     type Op = Op;
 
-    const TIME: Duration = Duration::from_secs(65);
+    const TIME: Duration = Duration::from_secs(80);
     const CLUSTERS_PER_CORE: usize = 3;
     const SIMULATED_CLUSTERS: u32 = 3;
 

@@ -11,8 +11,8 @@ use highwater_wire::messages::describe_configs::response::DescribeConfigsResourc
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::{
-    AlterConfigsRequest, DescribeGroupsRequest, IncrementalAlterConfigsRequest, JoinGroupRequest,
-    alter_configs,
+    AlterConfigsRequest, DescribeConfigsRequest, DescribeGroupsRequest, IncrementalAlterConfigsRequest,
+    JoinGroupRequest, alter_configs,
 };
 use tokio::time::timeout;
 
@@ -102,6 +102,7 @@ impl Changes<'_, '_> {
         let versions = [
             client.version::<AlterConfigsRequest>(node, i16::MAX).await,
             client.version::<IncrementalAlterConfigsRequest>(node, i16::MAX).await,
+            client.version::<DescribeConfigsRequest>(node, i16::MAX).await,
             client.version::<DescribeGroupsRequest>(node, i16::MAX).await,
             client.version::<JoinGroupRequest>(node, JOINS_AT_ONCE).await,
         ];
@@ -226,11 +227,29 @@ impl Changes<'_, '_> {
         self.await_room(PER_ADDRESS, 1..=FEW, 2 * TIMEOUT).await?;
         self.alter(OF_BROKER, SET, &[(OVERRIDES, &overridden)]).await?;
         self.await_room(OVERRIDES, FEW + 1..=MANY, 2 * TIMEOUT).await?;
-        self.alter(OF_BROKER, SET, &[(IN_TOTAL, &few)]).await?;
-        self.await_room(IN_TOTAL, 1..=FEW, QUEUED).await?;
+        // Among several, Kafka exempts the listener that brokers use.
+        if self.has_one_listener().await? {
+            self.alter(OF_BROKER, SET, &[(IN_TOTAL, &few)]).await?;
+            self.await_room(IN_TOTAL, 1..=FEW, QUEUED).await?;
+        }
         self.alter(OF_CLUSTER, DELETE, &limits).await?;
         self.alter(OF_BROKER, DELETE, &[(IN_TOTAL, ""), (OVERRIDES, "")]).await?;
         self.await_room("no limit", MANY + 1..=MANY + 1, 2 * TIMEOUT).await
+    }
+
+    /// A controller's listeners do not count.
+    async fn has_one_listener(&mut self) -> Result<bool, Stop> {
+        let id = self.id.clone();
+        let all = self
+            .require("a broker's listeners", async |client, node| describe(client, node, BROKER, &id).await)
+            .await?;
+        let names = |key: &str| {
+            let list =
+                all.iter().find(|it| it.name == key).and_then(|it| it.value.as_deref()).unwrap_or_default();
+            list.split(',').filter_map(|it| it.trim().split(':').next()).collect::<Vec<_>>()
+        };
+        let of_controller = names("controller.listener.names");
+        Ok(names("listeners").iter().filter(|name| !of_controller.contains(name)).count() <= 1)
     }
 
     /// Waits until the broker serves this many more connections at a time.

@@ -100,13 +100,14 @@ pub(super) fn compare(
         let set = Vec::from_iter(sources.iter().filter_map(|source| Some((*source, given(row, *source)?))));
         let minutes = drawn.get(RETENTION_MINUTES).and_then(|minutes| minutes.parse::<i64>().ok());
         let source = it.config_source;
+        let is_in_file = it.synonyms.iter().any(|it| it.source == OF_FILE && it.name == at_broker);
         let effective = match (set.first(), drawn.get(at_broker), minutes) {
             (Some((source, (_, value))), ..) => ((*value).to_owned(), *source),
             // The controller gives the cluster a `min.insync.replicas`.
             _ if foreign.contains(&source) || at_broker.is_empty() && source == OF_CLUSTER => continue,
             (_, Some(value), _) => (value.clone(), OF_FILE),
             // Kafka reports a value in another unit as the default.
-            (.., Some(minutes)) if name == "retention.ms" => {
+            (.., Some(minutes)) if name == "retention.ms" && !is_in_file => {
                 ((minutes * 60_000).to_string(), source.max(OF_FILE))
             }
             // The launch file may have settings of its own.

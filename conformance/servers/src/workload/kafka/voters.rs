@@ -1,7 +1,7 @@
 //! Upgrades the quorum to `kraft.version` 1, removes a voter while it is cut off, and adds it again (KIP-853).
 //!
 //! Kafka 4.3.1 has defects where a voter change meets a truncation, or a removed voter restarts (`specs/verdicts/kafka-kraft-rules.md`). So these
-//! faults come last, and avoid both.
+//! faults come after all others, and avoid both.
 
 use std::time::Duration;
 

@@ -105,7 +105,7 @@ pub(super) struct Progress {
     /// The scripts without which its failure cannot repeat.
     pub(super) suspects: Vec<String>,
     deadline: Option<Instant>,
-    ended_at: Option<Instant>,
+    pub(super) ended_at: Option<Instant>,
 }
 
 impl Progress {
@@ -167,6 +167,13 @@ impl Attempt {
         let end = end.await;
         self.end_deadline();
         end
+    }
+
+    /// A script that waits for a response does not notice by itself.
+    pub(super) async fn until_given_up(&self) {
+        while lock(&self.progress).end.is_none() {
+            sleep(5 * RETRY).await;
+        }
     }
 
     pub(super) fn finish(&self, end: Step) {

@@ -12,6 +12,8 @@ mod stages;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
+use tokio::time::Instant;
+
 use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
@@ -145,7 +147,8 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
             {
                 true => {
                     statuses.record_script(&script.name, None);
-                    statuses.violate(script.requirement, found);
+                    let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
+                    statuses.violate_at(script.requirement, found, time);
                 }
                 false => {
                     script.last = Some(found);

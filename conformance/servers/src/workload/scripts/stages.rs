@@ -60,7 +60,11 @@ pub(super) async fn play<W: Scripted>(
         };
         let (mut script, body) = (workload.script(name, attempt.clone()), one.body);
         let task = async move {
-            let end = attempt.run(body(&mut script)).await;
+            let end = tokio::select! {
+                biased;
+                end = attempt.run(body(&mut script)) => end,
+                () = attempt.until_given_up() => Err(End::Stalled),
+            };
             let has_failed = end.is_err();
             let mut cleanup = pin!(async move {
                 if has_failed {

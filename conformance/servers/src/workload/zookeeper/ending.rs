@@ -130,6 +130,9 @@ impl ZooKeeper {
             tokio::join!(self.session.call_on(leader, writes), release).0
         };
         nemesis.until("megabytes of writes", write).await?;
+        if held.is_some() {
+            nemesis.record_release();
+        }
         for node in nemesis.others(leader).into_iter().rev() {
             let read = async || self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
             nemesis.until(&format!("n{node} to serve the last writes"), read).await?;
@@ -154,6 +157,7 @@ impl ZooKeeper {
             drop(held);
         };
         let read = tokio::join!(reader.call_on(learner, vec![sync(), Op::GetData(on(path))]), release).0;
+        nemesis.record_release();
         reader.close().await;
         self.await_health(nemesis).await?;
         Ok(written.and(read).map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}")))

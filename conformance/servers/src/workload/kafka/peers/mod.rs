@@ -217,13 +217,13 @@ fn is_unencoded<R: QuorumRequest>(reply: &Reply) -> bool {
 
 impl Peers<'_, '_> {
     /// Asks the only node that runs. A request to the quorum may be repeated, so it is until the node responds.
-    async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Stop> {
+    async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Halt> {
         let (client, node) = (&mut self.client, self.cluster.node);
-        let attempt = async || {
-            let response = client.ask(node, request.clone(), i16::MAX, TIMEOUT).await;
-            response.map(R::reply).map_err(|failure| failure.to_string())
+        let attempt = async || match client.ask(node, request.clone(), i16::MAX, TIMEOUT).await {
+            Err(failure) if failure.is_unsupported() => Ok(Err(Halt::LeftOut(failure.to_string()))),
+            response => response.map(|it| Ok(R::reply(it))).map_err(|failure| failure.to_string()),
         };
-        self.nemesis.until(&format!("a response to {:?} at n{node}", R::API_KEY), attempt).await
+        self.nemesis.until(&format!("a response to {:?} at n{node}", R::API_KEY), attempt).await?
     }
 
     fn require(&self, requirement: Requirement, holds: bool, found: &str) -> Result<(), Halt> {

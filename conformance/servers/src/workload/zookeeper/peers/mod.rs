@@ -102,6 +102,10 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
         current: 0..=i32::MAX.into(),
     };
     nemesis.kill(&nemesis.others(SERVER))?;
+    let (host, port) = &peers.ports[&LEADER][1];
+    if let Err(error) = highwater_net::TcpListener::bind(host, *port, 8) {
+        return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}")));
+    }
     if !nemesis.wait_for(CONTACT, async || peers.new_round().await.is_ok()).await? {
         return Ok(Err("the server that is left did not answer the suite's votes".to_owned()));
     }
