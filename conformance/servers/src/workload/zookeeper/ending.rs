@@ -27,7 +27,7 @@ const HELD: Duration = Duration::from_millis(300);
 const BURST_SHAPES: [(usize, u64); 5] = [(2, 0), (2, 1), (8, 0), (3, 1), (30, 0)];
 const BURSTS: usize = 60;
 
-const EXPIRES: Requirement = (
+pub(super) const EXPIRES: Requirement = (
     "coordination/session/4",
     "that a silent session expires in an ensemble without faults, and its ephemeral znodes with it",
 );

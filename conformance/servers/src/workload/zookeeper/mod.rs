@@ -8,6 +8,7 @@ mod clients;
 mod codec;
 mod connection;
 mod ending;
+mod limits;
 mod peers;
 mod quorums;
 mod rejoins;
@@ -28,7 +29,7 @@ use tokio::time::{Instant, sleep};
 
 use super::recorder::lock;
 use super::schedule::Cause;
-use super::{Context, Nemesis, Stop, Workload};
+use super::{Completed, Context, Nemesis, Stop, Workload};
 use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
@@ -48,6 +49,10 @@ const CLOSING: Duration = Duration::from_secs(30);
 
 /// The smallest `snapCount` that is drawn.
 const FEWEST_TRANSACTIONS: &str = "150";
+
+/// Far more than the clients have open at once, and far fewer than they open.
+const CONNECTIONS: &str = "maxClientCnxns";
+const CONNECTIONS_MAX: usize = 300;
 
 const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
 
@@ -127,6 +132,7 @@ impl Workload for ZooKeeper {
     const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
 
     fn settings(rng: &mut Rng, nodes: usize, _: u64) -> Vec<(&'static str, String)> {
+        let connections = CONNECTIONS_MAX.to_string();
         let choices: [(&str, &[&str]); 10] = [
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
             ("snapCount", &[FEWEST_TRANSACTIONS, FEWEST_TRANSACTIONS, "400", "1500", "100000"]),
@@ -139,8 +145,7 @@ impl Workload for ZooKeeper {
             ("extendedTypesEnabled", &["", "true", "true"]),
             (SUPER_DIGEST, &[SUPER_USER]),
             ("standaloneEnabled", if nodes == 1 { &["", "true"] } else { &[""] }),
-            // Far more than are open at once, and far fewer than are opened.
-            ("maxClientCnxns", &["300"]),
+            (CONNECTIONS, &[&connections]),
         ];
         let mut drawn = BTreeMap::from(choices.map(|(key, values)| (key, values[rng.usize(..values.len())])));
         // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
@@ -273,6 +278,7 @@ impl Workload for ZooKeeper {
         self.clients.iter().for_each(AbortHandle::abort);
         self.end(nemesis).await?;
         scripts::run(&mut self, nemesis).await?;
+        self.try_limits(nemesis).await?;
         peers::run(&self, nemesis).await
     }
 }

@@ -18,8 +18,8 @@ use crate::workload::FAILS_OVER;
 use crate::workload::schedule::{MATCH, rule_for};
 
 /// The changes of quorum end at either limit. An ensemble that needs all its servers gets a quarter of each.
-const TIME: Duration = Duration::from_secs(32);
-const CHANGES: u32 = 60;
+const TIME: Duration = Duration::from_secs(38);
+const CHANGES: u32 = 64;
 
 /// How many batches of writes a quorum may get. The most exceed some of the drawn `commitLogCount` and `snapCount`.
 const BATCHES: [usize; 10] = [0, 0, 0, 1, 1, 1, 3, 12, 25, 80];

@@ -25,7 +25,7 @@ const PROMPT: Duration = Duration::from_secs(1);
 const TRIES: usize = 3;
 
 /// How many random changes of quorum take as long as the usual rejoins, and as `initLimit`.
-const USUAL_CHANGES: u32 = 8;
+const USUAL_CHANGES: u32 = 12;
 const SILENT_CHANGES: u32 = 20;
 
 impl ZooKeeper {
@@ -39,8 +39,9 @@ impl ZooKeeper {
             return Ok(0);
         }
         statuses.record_sequence("joining-follower", self.join_waiting_leader(nemesis).await?.err());
-        self.lose_tail(nemesis, false).await?;
-        self.lose_tail(nemesis, true).await?;
+        for (is_first, is_idle) in [(false, false), (true, false), (false, true), (true, true)] {
+            self.lose_tail(nemesis, is_first, is_idle).await?;
+        }
         if self.requests.one_in(4) {
             statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
             return Ok(USUAL_CHANGES + SILENT_CHANGES);
@@ -90,12 +91,20 @@ impl ZooKeeper {
     }
 
     /// A leader loses its uncommitted writes while it runs, logs others, and restarts. If they were the first of its epoch, it
-    /// gets a snapshot, and otherwise it truncates.
-    async fn lose_tail(&mut self, nemesis: &mut Nemesis<'_, Op>, is_first: bool) -> Result<(), Stop> {
+    /// gets a snapshot, and otherwise it truncates. If its successor `is_idle`, that one is lost before its first write.
+    async fn lose_tail(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        is_first: bool,
+        is_idle: bool,
+    ) -> Result<(), Stop> {
         let all = nemesis.all();
-        let leader = if is_first {
+        // The highest id leads after this, and wins again whenever the logs are equal.
+        if is_first || is_idle {
             nemesis.kill(&all)?;
             nemesis.start(&all)?;
+        }
+        let leader = if is_first {
             self.session.disconnect();
             let resume = async || {
                 let leader = self.leader_of(&all).await?;
@@ -114,7 +123,18 @@ impl ZooKeeper {
         cut_off(nemesis, leader)?;
         nemesis.release();
         nemesis.start(&others)?;
-        self.require_service(nemesis, &others, 1).await?;
+        if is_idle {
+            let is_elected = async || self.leader_of(&others).await;
+            nemesis.require(FAILS_OVER, &format!("a leader without n{leader}"), is_elected).await?;
+            nemesis.repair()?;
+            let successor =
+                nemesis.until(&format!("n{leader} to rejoin"), async || self.leader_of(&all).await).await?;
+            nemesis.kill(&[successor])?;
+            let left = nemesis.others(successor);
+            self.require_service(nemesis, &left, 1).await?;
+        } else {
+            self.require_service(nemesis, &others, 1).await?;
+        }
         nemesis.repair()?;
         let batches = self.requests.pick(&[0, 1, 2]);
         self.require_service(nemesis, &all, batches).await?;

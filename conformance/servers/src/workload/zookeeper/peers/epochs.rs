@@ -127,6 +127,31 @@ impl Peers {
         Ok(())
     }
 
+    /// All acknowledge the epoch, and all but [`LEADER`] acknowledge NEWLEADER. An observer does not make up for it.
+    pub(super) async fn withhold_establishment(&mut self) -> Played {
+        let peers: Vec<Node> = self.observer.into_iter().chain(self.supporters()).collect();
+        if peers == [LEADER] {
+            return Ok(());
+        }
+        let own = self.elect().await?;
+        let mut links = self.discover(&peers, 0).await?;
+        let epoch = *self.accepted.end();
+        widen(&mut self.current, epoch);
+        for link in &mut links {
+            link.acknowledge_epoch(own.epoch, own.zxid).await?;
+        }
+        let mut links: Vec<_> = links.iter_mut().zip(peers).filter(|(_, peer)| *peer != LEADER).collect();
+        for (link, _) in &mut links {
+            // The history is its own, so only a leader that always sends snapshots has more to send.
+            if !matches!(link.receive().await?, Some((packet::DIFF, ..))) {
+                return Ok(());
+            }
+            link.expect("NEWLEADER", packet::NEW_LEADER).await?;
+            link.send(packet::ACK, epoch << 32, None).await?;
+        }
+        same("whether it waits for a quorum after NEWLEADER", links[0].0.is_quiet().await, true)
+    }
+
     /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
     pub(super) async fn ask_for_snapshots(&mut self) -> Played {
         let own = self.elect().await?;

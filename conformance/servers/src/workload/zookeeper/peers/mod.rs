@@ -47,6 +47,10 @@ const PROPOSES: Requirement = (
     "zab/discovery/5",
     "that a leader's epoch is later than a quorum's, and waits until a quorum has acknowledged it",
 );
+const ESTABLISHES: Requirement =
+    ("zab/sync/13", "that a leader serves only once a quorum of voters has acknowledged NEWLEADER");
+const GIVES_UP: Requirement =
+    ("zab/discovery/7", "that a leader waits for a quorum no longer than `initLimit`");
 const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
 
 type Played<T = ()> = Result<T, String>;
@@ -117,6 +121,9 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     nemesis
         .require(SYNCHRONISES, &what("synchronise them"), async || peers.ask_for_snapshots().await)
         .await?;
+    nemesis
+        .require(ESTABLISHES, &what("wait for a quorum"), async || peers.withhold_establishment().await)
+        .await?;
     restart(nemesis)?;
     nemesis.require(ACCEPTS, &what("take new epochs"), async || peers.offer_new_epochs().await).await?;
     restart(nemesis)?;
@@ -130,6 +137,12 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
             peers.offer_old_epochs().await
         })
         .await?;
+    nemesis.require(COUNTS_VOTES, &what("be elected"), async || peers.elect().await).await?;
+    let is_looking = async || {
+        sleep(QUIET).await;
+        same("its state", peers.ask().await?.state, LOOKING)
+    };
+    nemesis.require(GIVES_UP, &what("give up an epoch that nobody joins"), is_looking).await?;
     Ok(Ok(()))
 }
 

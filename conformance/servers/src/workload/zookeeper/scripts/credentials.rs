@@ -3,7 +3,7 @@
 use highwater_jute::request::AuthRequest;
 use highwater_jute::{OpCode, Record, Request};
 
-use super::client::{Client, OK, Script, auth, create_guarded};
+use super::client::{Client, OK, Script, auth, create_guarded, delete, set_acl};
 use crate::workload::scripts::{Step, eventually, same};
 use crate::workload::zookeeper::codec::{PASSWORD, parse_acl};
 use crate::workload::zookeeper::{SUPER_DIGEST, SUPER_USER};
@@ -87,4 +87,15 @@ pub(super) async fn odd_ids(s: &mut Script) -> Step {
         client.has_acl(id, &path, parse_acl(&acl(shown))).await?;
     }
     Ok(())
+}
+
+/// What `auth` expands to is limited for each request, not for all together.
+pub(super) async fn long_identity(s: &mut Script) -> Step {
+    let (mut client, path) = (s.begin().await?, s.path("guarded"));
+    client.gets("a long name", auth("digest", &format!("{}:{PASSWORD}", "n".repeat(50_000))), OK).await?;
+    client.gets("a long identity", create_guarded(&path, "auth::rwcda"), OK).await?;
+    for _ in 0..48 {
+        client.gets("a long identity", set_acl(&path, "auth::rwcda"), OK).await?;
+    }
+    client.gets("a long identity", delete(&path), OK).await
 }

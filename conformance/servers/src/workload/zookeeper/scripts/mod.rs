@@ -30,7 +30,7 @@ pub(super) const CURRENT: (u32, u32) = (3, 9);
 
 const ZNODES: Requirement = ("clients/responses/6", "that requests about znodes get ZooKeeper's responses");
 const ACLS: Requirement = ("clients/responses/7", "that ACLs allow and deny what they do in ZooKeeper");
-const SESSIONS: Requirement =
+pub(super) const SESSIONS: Requirement =
     ("clients/responses/8", "that sessions, connections and their watches behave as in ZooKeeper");
 
 impl Scripted for ZooKeeper {
@@ -45,7 +45,7 @@ impl Scripted for ZooKeeper {
         ZNODES => snapshots::{fuzzy_snapshot};
         ZNODES => model::{random_pipelines};
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
-        ACLS => credentials::{odd_credentials, odd_ids};
+        ACLS => credentials::{odd_credentials, odd_ids, long_identity};
         SESSIONS => moves::{moved_sessions};
         SESSIONS => refusals::{refused_handshakes, longest_frame};
         SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
