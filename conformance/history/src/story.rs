@@ -35,8 +35,10 @@ pub(crate) fn leading_up_to<T: Protocol>(all: &[Operation<T>], time: Time) -> Ve
     let before = || (0..all.len()).rev().filter(|at| all[*at].start <= time);
     let (is_fault, mut kinds) = (|at: &usize| all[*at].op.as_fault().is_some(), BTreeSet::new());
     // A request that still waited at the end has no error.
-    let has_failed = |one: &Operation<T>| !one.is_ok() && one.error.is_some() && one.ended() + RECENT >= time;
-    let failed = before().filter(|at| !is_fault(at) && all[*at].end.is_some() && has_failed(&all[*at]));
+    let has_failed = |one: &Operation<T>| {
+        !one.is_ok() && one.error.is_some() && one.end.is_some_and(|end| end + RECENT >= time)
+    };
+    let failed = before().filter(|at| !is_fault(at) && has_failed(&all[*at]));
     let mut shown: Vec<usize> =
         failed.filter(|at| kinds.insert((all[*at].node, &all[*at].error))).take(FAILED_MAX).collect();
     shown.extend(before().find(is_fault).or(before().next()));

@@ -149,9 +149,9 @@ impl SimulatedNodes {
             .filter_map(move |(id, site)| Some((id, format!("{}:{}", site.host, site.ports.get(port)?))))
     }
 
-    /// The host and number of a node's named port, without its proxy.
+    /// See [`Layout::port`].
     pub(crate) fn port(&self, id: i32, name: &str) -> Option<(String, u16)> {
-        self.layout.sites.get(&ProcessRef::Node(id))?.port(name)
+        self.layout.port(id, name)
     }
 
     fn start(&mut self, id: i32) -> io::Result<()> {

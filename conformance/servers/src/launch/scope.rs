@@ -53,12 +53,6 @@ pub(crate) struct Site {
     pub(crate) proxies_for: BTreeMap<(i32, String), u16>,
 }
 
-impl Site {
-    pub(crate) fn port(&self, name: &str) -> Option<(String, u16)> {
-        Some((self.host.clone(), *self.ports.get(name)?))
-    }
-}
-
 /// How to format the next node that is set up: `{{voters.format}}`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -94,6 +88,12 @@ impl Layout {
             ProcessRef::Node(id) => Some((*id, site)),
             ProcessRef::Service(_) => None,
         })
+    }
+
+    /// The host and number of a node's named port, without its proxy.
+    pub(crate) fn port(&self, id: i32, name: &str) -> Option<(String, u16)> {
+        let site = self.sites.get(&ProcessRef::Node(id))?;
+        Some((site.host.clone(), *site.ports.get(name)?))
     }
 }
 

@@ -194,9 +194,9 @@ impl Nodes {
         &self.layout.sites[&self.server_of(id)].dir
     }
 
-    /// The host and number of a node's named port, without its proxy.
+    /// See [`Layout::port`].
     pub(crate) fn port(&self, id: i32, name: &str) -> Option<(String, u16)> {
-        self.layout.sites.get(&ProcessRef::Node(id))?.port(name)
+        self.layout.port(id, name)
     }
 
     /// The ports that a node can advertise to clients, with its proxy's first.

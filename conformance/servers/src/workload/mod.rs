@@ -159,9 +159,6 @@ impl<T> Context<T> {
 trait Workload: Sized {
     type Op: Protocol;
 
-    /// How long faults are injected by default. The whole suite should take five minutes at most.
-    const TIME: Duration;
-
     /// More clusters than this on each core would be starved.
     const CLUSTERS_PER_CORE: usize;
 

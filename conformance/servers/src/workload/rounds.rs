@@ -24,6 +24,9 @@ pub(crate) const SIMULATED_ROUND: Duration = Duration::from_secs(40);
 const ROUND: Duration = Duration::from_secs(80);
 const LONG_ROUND: Duration = Duration::from_secs(180);
 
+/// How long faults are injected by default. The whole suite should take five minutes at most.
+const LAUNCHED_TIME: Duration = Duration::from_secs(80);
+
 /// How long someone else's cluster is under load by default.
 const SHARED_TIME: Duration = Duration::from_secs(15);
 
@@ -60,7 +63,7 @@ pub(super) fn run<W: Workload>(
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (name, time, at_once) = match clusters {
         Clusters::Launched(launch) => {
-            (launch.name(), W::TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
+            (launch.name(), LAUNCHED_TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
         }
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),

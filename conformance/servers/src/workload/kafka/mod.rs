@@ -39,7 +39,6 @@ mod voters;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
@@ -278,7 +277,6 @@ fn idempotent_producers(all: &[Partition]) -> impl Iterator<Item = (String, &Par
 impl Workload for Kafka {
     type Op = Op;
 
-    const TIME: Duration = Duration::from_secs(80);
     const CLUSTERS_PER_CORE: usize = 3;
     const SIMULATED_CLUSTERS: u32 = 3;
 

@@ -20,10 +20,10 @@ use attempt::Progress;
 pub(super) use attempt::{Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
 /// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
-const WRONG_AT_ONE_STEP: usize = 3;
+pub(super) const WRONG_AT_ONE_STEP: usize = 3;
 const WRONG_AT_ANY_STEP: usize = 5;
 const WAITS_IN_VAIN: usize = 2;
-const ATTEMPTS_MAX: usize = 6;
+pub(super) const ATTEMPTS_MAX: usize = 6;
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 const PASSED_LATER: &str = "passed at the next attempt: ";

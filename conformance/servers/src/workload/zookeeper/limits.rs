@@ -24,9 +24,6 @@ const TIMEOUT: Duration = Duration::from_secs(6);
 
 impl ZooKeeper {
     pub(super) async fn try_limits(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        if self.context.is_shared {
-            return Ok(());
-        }
         let (statuses, nodes) = (self.context.statuses.clone(), nemesis.all());
         let lack = match self.requests.layout.release >= CURRENT {
             true => (nodes.len() > 2).then_some("an ensemble of one or two servers is needed"),

@@ -102,7 +102,6 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
 impl Workload for ZooKeeper {
     type Op = Op;
 
-    const TIME: Duration = Duration::from_secs(80);
     const CLUSTERS_PER_CORE: usize = 4;
     const SIMULATED_CLUSTERS: u32 = 1;
 
@@ -277,6 +276,9 @@ impl Workload for ZooKeeper {
         }
         self.clients.iter().for_each(AbortHandle::abort);
         self.end(nemesis).await?;
+        if self.context.is_shared {
+            return Ok(());
+        }
         scripts::run(&mut self, nemesis).await?;
         self.try_limits(nemesis).await?;
         peers::run(&self, nemesis).await

@@ -24,14 +24,10 @@ use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::{Client, Failure, TIMEOUT};
 use crate::workload::kafka::scripts::REPLICAS;
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
-use crate::workload::scripts::{End, Step, same, sorted};
+use crate::workload::scripts::{ATTEMPTS_MAX, End, Step, WRONG_AT_ONE_STEP, same, sorted};
 use crate::workload::{Completed, Nemesis, Stop};
 
 const FIRST_ID: i32 = 9_000;
-
-/// As with scripts, a violation takes three wrong responses at the same step.
-const ATTEMPTS_MAX: i32 = 6;
-const REPEATS: usize = 3;
 
 /// The time between heartbeats, and a silence that no useful `broker.session.timeout.ms` is shorter than.
 const HEARTBEAT: Duration = Duration::from_millis(200);
@@ -76,7 +72,7 @@ struct Brokers<'a> {
 
 pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     let mut failed = Vec::new();
-    for attempt in 0..ATTEMPTS_MAX {
+    for attempt in 0..ATTEMPTS_MAX as i32 {
         let cluster = Cluster::find(client, nemesis).await?;
         let (epoch, name) = (cluster.epoch, format!("{}played-{attempt}", client.shared.context.prefix));
         let mut brokers = Brokers {
@@ -103,7 +99,7 @@ pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> R
             continue;
         }
         failed.push(step.clone());
-        if failed.iter().filter(|it| **it == step).count() == REPEATS {
+        if failed.iter().filter(|it| **it == step).count() == WRONG_AT_ONE_STEP {
             client.shared.context.statuses.violate(REPLICAS, format!("played brokers: {step}: {found}"));
             return Ok(Ok(()));
         }

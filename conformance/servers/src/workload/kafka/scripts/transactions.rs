@@ -12,9 +12,9 @@ use highwater_wire::messages::txn_offset_commit::request::{
 };
 use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::messages::{
-    AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest,
-    InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest, ProduceRequest,
-    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+    AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, InitProducerIdRequest,
+    ListOffsetsRequest, ListTransactionsRequest, ProduceRequest, TxnOffsetCommitRequest,
+    WriteTxnMarkersRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -156,10 +156,7 @@ impl Script {
     }
 
     pub(super) async fn transaction_coordinator(&mut self) -> Step<Node> {
-        let coordinator_keys = vec![self.name.clone()];
-        let request =
-            FindCoordinatorRequest { key_type: TRANSACTION_KEY, coordinator_keys, ..Default::default() };
-        let id = self.ok("a transactional id", request).await?.node_id;
+        let id = self.coordinator_id(TRANSACTION_KEY).await?;
         self.client.node_of(id).ok_or_else(|| wrong("the coordinator", &id, &"a broker"))
     }
 

@@ -73,14 +73,12 @@ struct Peers {
 }
 
 pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    if !workload.context.is_shared {
-        // Older releases have other rules for elections.
-        let completed = match workload.requests.layout.release >= CURRENT {
-            true => play(nemesis).await?,
-            false => Err("the servers do not report 3.9 or later".to_owned()),
-        };
-        workload.context.statuses.record_sequence("played-peers", completed.err());
-    }
+    // Older releases have other rules for elections.
+    let completed = match workload.requests.layout.release >= CURRENT {
+        true => play(nemesis).await?,
+        false => Err("the servers do not report 3.9 or later".to_owned()),
+    };
+    workload.context.statuses.record_sequence("played-peers", completed.err());
     Ok(())
 }
 

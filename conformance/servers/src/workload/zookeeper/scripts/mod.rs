@@ -79,9 +79,6 @@ impl Scripted for ZooKeeper {
 }
 
 pub(super) async fn run(workload: &mut ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    if workload.context.is_shared {
-        return Ok(());
-    }
     if workload.requests.layout.release < CURRENT {
         workload
             .context
