@@ -10,7 +10,7 @@ use highwater_proxy::{Held, Messages, Rule, RuleId};
 use crate::nodes::Nodes;
 
 /// How long the proxies may take to send a message on.
-const DELIVERING: Duration = Duration::from_secs(10);
+pub(crate) const DELIVERING: Duration = Duration::from_secs(10);
 
 /// The rules of one scenario.
 pub(crate) struct Holds {

@@ -40,8 +40,8 @@
 //!   finds no quorum.
 //!
 //! # Not implemented
-//! - Observing the metadata quorum's log. Quorum scenarios are therefore skipped, and are played on the cores
-//!   step by step instead.
+//! - Firing a controller's timers, and reading a follower's metadata log. So of the quorum's scenarios only
+//!   counterexamples are played (`controllers`).
 //! - Broker-only and controller-only nodes, TLS and SASL on nodes that the suite starts, and IPv6 within namespaces.
 //! - Windows and macOS. Signals, namespaces and guards are Linux-specific.
 
@@ -52,6 +52,7 @@ mod at_once;
 mod build;
 mod client;
 mod compat;
+mod controllers;
 mod ensemble;
 mod faults;
 mod features;

@@ -290,7 +290,7 @@ impl Wire {
     }
 
     /// Fetches from the quorum's log as the replica `id`.
-    async fn fetch_metadata(
+    pub(crate) async fn fetch_metadata(
         &mut self,
         node: Member,
         part: FetchPartition,

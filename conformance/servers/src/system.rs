@@ -11,12 +11,15 @@ use highwater_conformance_suite::targets::cluster::{
     Acks, Clients, Clock, Election, HeldMessages, Links, PartitionView, Partitions, Pauses, ReplicaView,
     Topic,
 };
+use highwater_conformance_suite::targets::controllers::Controllers;
 use highwater_conformance_suite::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
+use highwater_proxy::Messages;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::adapted::Injector;
+use crate::controllers::Stopped;
 use crate::faults::{Injection, impl_faults};
 use crate::held_messages::Holds;
 use crate::launch::CONTROLLER;
@@ -37,6 +40,7 @@ pub(crate) struct Cluster {
     wire: Wire,
     runtime: Runtime,
     holds: Option<Holds>,
+    pub(crate) stopped: Option<Stopped>,
     nodes: Option<Nodes>,
     /// Injects the faults if an adapter started the nodes.
     adapter: Option<Injector>,
@@ -60,7 +64,17 @@ impl Cluster {
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: ReusableNodes) -> Result<Self, Fault> {
         let runtime = runtime(&mut Builder::new_current_thread())?;
         let holds = Holds::on(nodes.as_ref(), false);
-        Ok(Self { wire, runtime, holds, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
+        Ok(Self {
+            wire,
+            runtime,
+            holds,
+            stopped: None,
+            nodes,
+            adapter: None,
+            topics: BTreeMap::new(),
+            is_clean: true,
+            kept,
+        })
     }
 
     pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
@@ -90,6 +104,14 @@ impl Cluster {
             std::thread::sleep(LOOK);
         }
         Ok(self)
+    }
+
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.wire.members()
+    }
+
+    pub(crate) fn proxies(&self) -> Option<Messages> {
+        self.nodes.as_ref()?.messages()
     }
 
     fn has_faults(&self) -> bool {
@@ -202,6 +224,7 @@ impl System for Cluster {
         links: Links where |it| it.adapter.is_some() || it.nodes.as_ref().is_some_and(Nodes::is_linked);
         pauses: Pauses where Self::has_faults;
         voters: Voters;
+        controllers: Controllers where |it| it.proxies().is_some() && it.wire.has_controller_port();
         probes: Probes;
     }
 

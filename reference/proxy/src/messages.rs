@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::checks::{Checks, Violation};
-use crate::message::{Message, Peer};
+use crate::message::{Field, Message, Peer};
 use crate::protocols::Topics;
 use crate::rule::Action;
 use crate::{Rule, lock};
@@ -70,6 +70,9 @@ pub struct Held {
     pub message: String,
     /// Whether its receiver has closed the connection, so that it can no longer be delivered.
     pub is_lost: bool,
+    /// Its fields `last-epoch` and `offset`. In a vote or a fetch request they tell where the sender's log ends.
+    #[doc(hidden)]
+    pub log_end: Option<(u64, u64)>,
 }
 
 /// Tells the holder of a message to deliver it, and takes its confirmation. Dropping this drops the message.
@@ -150,6 +153,7 @@ impl Shared {
                 message.describe(from, to, &chosen.cloned().collect::<Vec<_>>())
             };
             let node = |peer| if let Peer::Node(id) = peer { Some(id) } else { None };
+            let number = |field| u64::try_from(message.parts.first()?.number(field)?).ok();
             let mut applied = None;
             for status in state.active().filter(|status| status.rule.matches(message, Some(from), Some(to))) {
                 // A rule that only watches leaves the message to the others.
@@ -175,7 +179,8 @@ impl Shared {
                 }
                 state.last_held += 1;
                 let (id, (sender, release)) = (HeldId(state.last_held), oneshot::channel());
-                state.held.insert(id, (Held { id, rule, message, is_lost: false }, sender));
+                let log_end = number(Field::LastEpoch).zip(number(Field::Offset));
+                state.held.insert(id, (Held { id, rule, message, is_lost: false, log_end }, sender));
                 Holding { id, release }
             });
             Some((action, prepared, holding))

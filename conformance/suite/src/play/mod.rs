@@ -11,13 +11,14 @@
 //! - **Skip**: the target lacks something that the scenario needs. This never counts as a pass.
 //! - **Inconclusive**: the target itself failed, so there is no result.
 //!
-//! This module plays quorums. `live` plays libraries with their own timers, [`cluster`] broker clusters, and
-//! [`ensemble`] coordination service ensembles.
+//! This module plays quorums. `live` plays libraries with their own timers, [`cluster`] broker clusters,
+//! `controllers` a quorum's counterexamples on such a cluster, and [`ensemble`] coordination service ensembles.
 
 mod adapt;
 mod audit;
 mod calibrate;
 pub mod cluster;
+mod controllers;
 pub mod ensemble;
 mod environment;
 mod expect;
@@ -262,6 +263,9 @@ pub(crate) fn play_case(scenario: &Scenario, builder: &mut dyn Builder, seed: u6
 fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_in: bool) -> Played {
     if scenario.is_live() {
         return live::play(scenario, builder, seed);
+    }
+    if !is_built_in && controllers::applies(scenario, builder) {
+        return controllers::play(scenario, builder, seed);
     }
     let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played::new(verdict, Vec::new()),

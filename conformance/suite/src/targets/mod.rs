@@ -25,6 +25,8 @@
 //! protocol. Anything else ([`Fault::Broken`]) is a failure of the target, not a verdict on it.
 
 pub mod cluster;
+#[doc(hidden)]
+pub mod controllers;
 pub mod design;
 pub mod ensemble;
 pub mod events;
@@ -287,6 +289,12 @@ pub trait System {
 
     /// See [`cluster::HeldMessages`].
     fn letters(&mut self) -> Option<&mut dyn cluster::HeldMessages> {
+        None
+    }
+
+    /// For real servers behind the suite's proxies.
+    #[doc(hidden)]
+    fn controllers(&mut self) -> Option<&mut dyn controllers::Controllers> {
         None
     }
 

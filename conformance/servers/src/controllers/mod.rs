@@ -1,0 +1,251 @@
+//! Leads a cluster's KRaft controllers through a quorum's steps, by choosing which of their messages pass the proxies.
+
+mod gate;
+mod logs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, Role};
+use highwater_conformance_suite::targets::controllers::Controllers;
+use highwater_conformance_suite::targets::{Entry, Fault, NodeView};
+
+use crate::system::Cluster;
+use gate::{Fate, Gate, Link, Type};
+
+/// How long the logs may take to become equal, and the first leader to resign.
+const SETTLING: Duration = Duration::from_secs(60);
+/// A voter may refuse a pre-vote for one fetch timeout, after which the candidate waits for another.
+const EXPIRING: Duration = Duration::from_secs(15);
+/// A leader repeats its announcement after half a fetch timeout.
+const SENDING: Duration = Duration::from_secs(3);
+/// A node that asked for a pre-vote this recently is taken to be still asking.
+const RECENT: Duration = Duration::from_millis(300);
+
+/// The fields of a message that its step implies.
+const IMPLIED: [&str; 4] = ["client-id", "replica", "topic", "partition"];
+
+/// A quorum whose messages are stopped.
+pub(crate) struct Stopped {
+    gate: Gate,
+    /// Where all logs ended then.
+    start: logs::End,
+    /// The log of each epoch's leader, as last seen.
+    logs: BTreeMap<u64, Vec<Entry>>,
+    /// The epoch of each node's latest candidacy.
+    candidacies: BTreeMap<Member, u64>,
+}
+
+impl Cluster {
+    fn stopped(&mut self) -> Result<&mut Stopped, Fault> {
+        self.stopped
+            .as_mut()
+            .ok_or_else(|| Fault::Broken("the quorum's messages have not been stopped".to_owned()))
+    }
+
+    fn turn(&mut self, decide: impl FnMut(Type, Link) -> Fate) -> Result<Vec<String>, Fault> {
+        Ok(self.stopped()?.gate.turn(decide))
+    }
+
+    fn common_end(&mut self) -> Result<Option<logs::End>, Fault> {
+        let mut end = None;
+        for node in self.members() {
+            end = end.or(self.of_node(node, async |wire| wire.common_end(node).await)?);
+        }
+        Ok(end)
+    }
+
+    /// A node's epoch, and whether it leads.
+    fn standing(&mut self, node: Member) -> Result<Option<(u64, bool)>, Fault> {
+        Ok(self.view(node)?.map(|view| (view.epoch, view.role == Role::Leader)))
+    }
+
+    /// Waits until all nodes ask for pre-votes in one epoch. The requests tell them of each other's epochs.
+    fn await_no_leader(&mut self, deadline: Instant) -> Result<(), Fault> {
+        let (nodes, mut asking, mut campaigns) = (self.members(), BTreeSet::new(), false);
+        while Instant::now() < deadline {
+            self.turn(|message, (client, _)| {
+                campaigns |= message == Type::Vote;
+                asking.extend((message == Type::PreVote).then_some(client));
+                if message == Type::PreVote { Fate::Delivered } else { Fate::Lost }
+            })?;
+            if campaigns {
+                let lack = "the controllers campaign without a pre-vote (KIP-996), so their elections cannot be chosen";
+                return Err(Fault::Unsupported(lack.to_owned()));
+            }
+            if asking.len() == nodes.len() {
+                let all = nodes.iter().map(|node| self.standing(*node)).collect::<Result<Vec<_>, _>>()?;
+                if all.iter().all(|one| matches!(one, Some((_, false))) && *one == all[0]) {
+                    return Ok(());
+                }
+            }
+        }
+        Err(Fault::Broken(format!(
+            "without messages, not every controller asked for pre-votes within {SETTLING:?}"
+        )))
+    }
+
+    /// Delivers the next request of one of these types on a link, and waits until its receiver has handled it.
+    fn bring_request(&mut self, types: &[Type], link: Link) -> Result<Option<String>, Fault> {
+        // A fetch that has been held may be from an earlier epoch or offset.
+        if types == [Type::Fetch] {
+            self.turn(|message, on| if on == link { Fate::Lost } else { Fate::usual(message) })?;
+        }
+        let (deadline, mut text) = (Instant::now() + SENDING, None);
+        while text.is_none() && Instant::now() < deadline {
+            let arrived = self.turn(|message, on| match on == link {
+                true if types.contains(&message) => Fate::Delivered,
+                true => Fate::Lost,
+                false => Fate::usual(message),
+            });
+            text = arrived?.pop();
+        }
+        let (deadline, mut is_handled) = (Instant::now() + SENDING, text.is_none());
+        while !is_handled && Instant::now() < deadline {
+            self.turn(|message, on| {
+                is_handled |= on == link && message.is_response();
+                if on == link && message == Type::BeginQuorumEpochResponse {
+                    Fate::Delivered
+                } else {
+                    Fate::usual(message)
+                }
+            })?;
+        }
+        Ok(text)
+    }
+
+    /// Delivers the response of one of these types that is held on a link.
+    fn bring_response(&mut self, types: &[Type], link: Link) -> Result<Option<String>, Fault> {
+        let wanted =
+            |message, on| if on == link && types.contains(&message) { Fate::Delivered } else { Fate::Held };
+        let text = self.turn(wanted)?.pop();
+        // Its receiver's next request shows that it has been handled, but there may be none.
+        let (deadline, mut is_handled) = (Instant::now() + RECENT, text.is_none());
+        while !is_handled && Instant::now() < deadline {
+            self.turn(|message, on| {
+                is_handled |= on == link;
+                Fate::usual(message)
+            })?;
+        }
+        Ok(text)
+    }
+}
+
+impl Controllers for Cluster {
+    fn stop_messages(&mut self) -> Result<(), Fault> {
+        let messages = self.proxies().ok_or_else(|| Fault::Unsupported("proxies".to_owned()))?;
+        self.give_up();
+        let deadline = Instant::now() + SETTLING;
+        while Instant::now() < deadline {
+            let end = self.common_end()?;
+            std::thread::sleep(RECENT);
+            if let Some(start) = end {
+                let gate = Gate::close(messages.clone(), &self.members())?;
+                if self.common_end()? == end {
+                    self.stopped =
+                        Some(Stopped { gate, start, logs: BTreeMap::new(), candidacies: BTreeMap::new() });
+                    return self.await_no_leader(deadline);
+                }
+                gate.open();
+            }
+        }
+        Err(Fault::Unsupported(format!(
+            "the metadata log did not come to rest within {SETTLING:?}; the controllers must apply metadata.max.idle.interval.ms=0"
+        )))
+    }
+
+    fn expire(&mut self, nodes: &[(Member, Vec<Member>)]) -> Result<(), Fault> {
+        let mut waiting = BTreeMap::new();
+        for (node, voters) in nodes {
+            let silent = || Fault::Refused(format!("{node} does not respond"));
+            waiting.insert(*node, (voters, self.standing(*node)?.ok_or_else(silent)?));
+        }
+        // What they sent before is out of date.
+        self.turn(|message, (client, _)| match waiting.contains_key(&client) && !message.is_response() {
+            true => Fate::Lost,
+            false => Fate::usual(message),
+        })?;
+        let (deadline, mut asked_at) = (Instant::now() + EXPIRING, BTreeMap::new());
+        while let Some(&first) = waiting.keys().next() {
+            if Instant::now() >= deadline {
+                let lack = if asked_at.contains_key(&first) {
+                    "got no majority of pre-votes"
+                } else {
+                    "did not time out"
+                };
+                return Err(Fault::Refused(format!("{first} {lack} within {} s", EXPIRING.as_secs())));
+            }
+            let asks = |node: &Member| asked_at.get(node).is_some_and(|at: &Instant| at.elapsed() < RECENT);
+            let all_ask = waiting.iter().all(|(node, (_, (_, led)))| *led || asks(node));
+            let mut campaigning = BTreeSet::new();
+            self.turn(|message, (client, server)| {
+                let Some((voters, (_, false))) = waiting.get(&client) else { return Fate::usual(message) };
+                campaigning.extend((message == Type::Vote).then_some(client));
+                asked_at.extend((message == Type::PreVote).then(|| (client, Instant::now())));
+                match (message, voters.is_empty() || voters.contains(&server)) {
+                    (Type::PreVote, true) if all_ask && !voters.is_empty() => Fate::Delivered,
+                    (Type::PreVoteResponse, true) if !voters.is_empty() => Fate::Delivered,
+                    (_, true) => Fate::Lost,
+                    (_, false) => Fate::usual(message),
+                }
+            })?;
+            for (node, (voters, (before, led))) in waiting.clone() {
+                let Some((epoch, leads)) = self.standing(node)? else { continue };
+                let is_candidate = epoch > before && (leads || campaigning.contains(&node));
+                if is_candidate {
+                    self.stopped()?.candidacies.insert(node, epoch);
+                }
+                if is_candidate || led && !leads || all_ask && !led && voters.is_empty() {
+                    waiting.remove(&node);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn bring(&mut self, selector: MessageSelector, pre_vote: bool) -> Result<String, Fault> {
+        let MessageSelector { kind, from, to } = selector;
+        let rounds = 1 + usize::from(pre_vote);
+        let text = match kind {
+            Kind::Vote => self.bring_request(&[Type::Vote, Type::PreVote][..rounds], (from, to))?,
+            Kind::Announcement => self.bring_request(&[Type::BeginQuorumEpoch], (from, to))?,
+            Kind::Position => self.bring_request(&[Type::Fetch], (from, to))?,
+            Kind::VoteAnswer => {
+                self.bring_response(&[Type::VoteResponse, Type::PreVoteResponse][..rounds], (to, from))?
+            }
+            Kind::Records => self.bring_response(&[Type::FetchResponse], (to, from))?,
+            _ => return Err(Fault::Unsupported("on real controllers this step needs an adapter".to_owned())),
+        };
+        let text = text.ok_or_else(|| Fault::Refused(format!("{from} sent no such message")))?;
+        let tells = |word: &&str| word.split_once('=').is_some_and(|(field, _)| !IMPLIED.contains(&field));
+        Ok(text.split(' ').filter(tells).collect::<Vec<_>>().join(" "))
+    }
+
+    fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
+        let start = self.stopped()?.start;
+        let Some(mut view) = self.of_node(node, async |wire| wire.controller_view(node, start).await)? else {
+            return Ok(None);
+        };
+        let Stopped { gate, logs, candidacies, .. } = self.stopped()?;
+        if view.role == Role::Leader {
+            candidacies.remove(&node);
+            logs.insert(view.epoch, view.log.clone());
+            gate.note_log_end(node, (view.epoch, view.log_end()));
+            return Ok(Some(view));
+        }
+        if view.role == Role::Unattached && candidacies.get(&node) == Some(&view.epoch) {
+            view.role = Role::Candidate;
+        }
+        // By log matching, it has a prefix of the log of its last epoch's leader.
+        if let Some((last, end)) = gate.log_end(node)
+            && let Some(log) = logs.get(&last)
+        {
+            view.log = (view.log_start..end).zip(log).map(|(_, entry)| entry.clone()).collect();
+        }
+        Ok(Some(view))
+    }
+
+    fn resume_messages(&mut self) {
+        self.stopped.iter().for_each(|stopped| stopped.gate.open());
+    }
+}

@@ -1,0 +1,29 @@
+//! The metadata quorum of a cluster whose nodes run on their own clocks.
+
+use super::{Fault, NodeView};
+use crate::scenario::{Member, MessageSelector};
+
+/// Lets the messages between KRaft controllers pass one at a time.
+///
+/// Their timers cannot be fired. But a node whose timer has expired changes nothing until a majority grants it a pre-vote
+/// (KIP-996), so the pre-votes that pass decide who campaigns, and when.
+///
+/// [`Fault::Refused`] means that the nodes did not do it in time.
+pub trait Controllers {
+    /// Stops the quorum's messages at a moment when all logs are equal and committed, and waits until nobody leads.
+    fn stop_messages(&mut self) -> Result<(), Fault>;
+
+    /// Waits until the timers of all these nodes have expired. Each then gets the pre-votes of the voters that are listed
+    /// with it, if any, and becomes a candidate. A leader only resigns.
+    fn expire(&mut self, nodes: &[(Member, Vec<Member>)]) -> Result<(), Fault>;
+
+    /// Lets one message pass, and describes it. `pre_vote` says whether a pre-vote counts as a vote.
+    fn bring(&mut self, selector: MessageSelector, pre_vote: bool) -> Result<String, Fault>;
+
+    /// The state of a node, or `None` if it does not respond. Only a leader shows its log and its high watermark. The log
+    /// of any other node is derived from its requests, and may be out of date.
+    fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault>;
+
+    /// Lets all messages pass again.
+    fn resume_messages(&mut self);
+}
