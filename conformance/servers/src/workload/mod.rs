@@ -35,8 +35,8 @@ use fastrand::Rng;
 use highwater_client::Connector;
 use highwater_conformance_history::operation::{Node, Protocol};
 use highwater_conformance_suite::scenario::ScenarioKind;
-use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
+use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation;
 
 use crate::{Launch, Simulated};
@@ -179,6 +179,9 @@ trait Workload: Sized {
 
     /// A rule under which its leaders do not hear what `FOLLOWER_NODE` has, while it stays a member of the cluster.
     const UNHEARD_FOLLOWER: &str;
+
+    /// Settings that are passed on only under their own names, and if the launch file has this capability.
+    const SETTINGS_THAT_NEED: &[(&str, Capability)] = &[];
 
     /// Draws the settings for a cluster of this size. Those that the launch file does not admit are left out.
     fn settings(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)>;

@@ -251,7 +251,18 @@ fn draw<W: Workload>(
     launch.admit(size, BTreeMap::new())?;
     let mut settings = BTreeMap::new();
     for (key, value) in W::settings(rng, size, round.seed) {
+        let need = W::SETTINGS_THAT_NEED.iter().find(|it| it.0 == key).map(|it| &it.1);
         match launch.admit(size, [(key.to_owned(), value)].into()) {
+            Ok(admitted)
+                if need.is_some_and(|need| {
+                    !launch.capabilities().contains(need) || !admitted.contains_key(key)
+                }) =>
+            {
+                statuses.leave_out(format!(
+                    "{key} in the nodes' files, which {} does not allow for",
+                    launch.origin
+                ));
+            }
             Ok(admitted) => settings.extend(admitted),
             Err(_) => statuses.leave_out(format!(
                 "settings that {} does not pass on, such as sizes of segments and snapshots",

@@ -19,6 +19,8 @@ use highwater_wire::{Str, Uuid};
 use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
 use super::producers::{Batch, produce};
 use super::readers::{Position, fetch};
+use super::scripts::SET;
+use super::topic_settings::alter;
 use super::topics::{ADMIN_TIMEOUT, ADMIN_TIMEOUT_MS, NewTopic, Partition, Policy, create_topic, in_history};
 use crate::workload::recorder::lock;
 
@@ -212,19 +214,7 @@ pub(super) async fn set_configs(
     topic: highwater_wire::Str,
     config: &[(&str, String)],
 ) -> Result<(), Failure> {
-    let set = |(key, value): &(&str, String)| AlterableConfig {
-        name: (*key).into(),
-        config_operation: 0,
-        value: Some(value.as_str().into()),
-    };
-    let resources = vec![AlterConfigsResource {
-        resource_type: TOPIC,
-        resource_name: topic,
-        configs: config.iter().map(set).collect(),
-    }];
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let response = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await?;
-    check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+    alter(client, node, (TOPIC, &topic), SET, config).await
 }
 
 /// Changes settings of the partition's topic.

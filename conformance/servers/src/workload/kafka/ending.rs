@@ -19,9 +19,9 @@ use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
-    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority, peers,
-    reassignments, reconfiguration, retention, scripts, settling, strict_offsets, transactions,
-    unregistration, voters,
+    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, members, minority,
+    opposite_defaults, peers, reassignments, reconfiguration, retention, scripts, settling, strict_offsets,
+    transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
@@ -51,6 +51,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     let (mut client, partitions) = (kafka.client("final"), kafka.partitions.to_vec());
     client.reads_committed = kafka.shared.support().transactions;
     let mut ending = Ending { kafka, nemesis, client, partitions, led: BTreeSet::new() };
+    opposite_defaults::end(&ending.kafka, ending.nemesis).await?;
     strict_offsets::end(&ending.kafka, ending.nemesis).await?;
     reassignments::finish(&ending.kafka, ending.nemesis).await?;
     ending.kafka.move_leaders().await;

@@ -13,6 +13,7 @@ mod isr_changes;
 mod lookups;
 mod members;
 mod minority;
+mod opposite_defaults;
 mod peers;
 mod producers;
 mod quorum;
@@ -23,6 +24,7 @@ mod reconfiguration;
 mod retention;
 mod scripts;
 mod sessions;
+mod settings;
 mod settling;
 mod shutdown;
 mod strict_offsets;
@@ -43,6 +45,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::targets::Capability;
 use highwater_wire::{Str, Uuid};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -52,6 +55,11 @@ use super::recorder::lock;
 use super::schedule::{Cause, STALLED};
 use super::{Completed, Context, Nemesis, Stop, Workload};
 use client::Client;
+use settings::{
+    AUTO_CREATION, CLASSIC_GROUP_SIZE, CONSUMER_SESSION, EXPIRY_INTERVAL, FETCH_BYTES, GROUP_SIZE, PAGE_SIZE,
+    PARTITIONS, RACK, REPLICAS, REQUEST_BYTES, RETENTION_INTERVAL, RETENTION_MINUTES, ROLL, SESSION_SLOTS,
+    TRANSACTION_REPLICAS, UNCLEAN_INTERVAL,
+};
 use support::Support;
 use topics::{Partition, Policy};
 use view::{OFFSETS_TOPIC, View};
@@ -79,24 +87,6 @@ const CREATIONS_MAX: usize = 16;
 const PENDING_SHRINK: &str = "pending-shrink";
 const UNCONFIRMED_EXPANSION: &str = "unconfirmed-expansion";
 
-const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
-const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
-const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
-const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
-const GROUP_SIZE: &str = "group.consumer.max.size";
-const CLASSIC_GROUP_SIZE: &str = "group.max.size";
-const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
-const AUTO_CREATION: &str = "auto.create.topics.enable";
-const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
-const PARTITIONS: &str = "num.partitions";
-const REPLICAS: &str = "default.replication.factor";
-const RACK: &str = "broker.rack";
-const RETENTION_MINUTES: &str = "log.retention.minutes";
-const ROLL: &str = "log.roll.ms";
-const FETCH_BYTES: &str = "fetch.max.bytes";
-const PAGE_SIZE: &str = "max.request.partition.size.limit";
-const REQUEST_BYTES: &str = "socket.request.max.bytes";
-
 /// What the clients know together.
 #[derive(Debug)]
 struct Shared {
@@ -116,6 +106,8 @@ struct Shared {
     adds_topic: AtomicBool,
     /// See [`strict_offsets`].
     has_strict_offsets: AtomicBool,
+    /// See [`opposite_defaults`].
+    has_opposite_defaults: AtomicBool,
     support: OnceLock<Support>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
@@ -318,63 +310,12 @@ impl Workload for Kafka {
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
     const UNHEARD_FOLLOWER: &str = "hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata";
 
+    /// Brokers with KIP-966 take defaults for the whole cluster, which can overrule it.
+    const SETTINGS_THAT_NEED: &[(&str, Capability)] =
+        &[(topics::UNCLEAN_ELECTION, Capability::EligibleLeaders)];
+
     fn settings(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)> {
-        // With frequent snapshots a node that returns seldom truncates or replays its metadata log, so each run has both kinds.
-        let snapshot_bytes = [4096, 1024, 20 << 20][(seed % 3) as usize];
-        let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
-        vec![
-            ("offsets.topic.num.partitions", "3".to_owned()),
-            ("offsets.topic.replication.factor", nodes.min(3).to_string()),
-            ("group.min.session.timeout.ms", "500".to_owned()),
-            (CONSUMER_SESSION, consumer_members::TIMEOUT_MS.to_string()),
-            ("group.consumer.min.session.timeout.ms", "500".to_owned()),
-            ("group.consumer.heartbeat.interval.ms", "200".to_owned()),
-            ("group.consumer.min.heartbeat.interval.ms", "200".to_owned()),
-            ("transaction.state.log.num.partitions", "3".to_owned()),
-            (TRANSACTION_REPLICAS, nodes.min(3).to_string()),
-            ("transaction.state.log.min.isr", nodes.min(3).div_ceil(2).to_string()),
-            ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "300".to_owned()),
-            ("log.initial.task.delay.ms", "500".to_owned()),
-            (RETENTION_INTERVAL, "500".to_owned()),
-            // Nothing is old enough to expire.
-            (EXPIRY_INTERVAL, "2000".to_owned()),
-            ("transaction.remove.expired.transaction.cleanup.interval.ms", "2000".to_owned()),
-            ("producer.id.expiration.check.interval.ms", "500".to_owned()),
-            (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
-            // No pass is slowed down much, unless its bytes are miscounted.
-            ("log.cleaner.io.max.bytes.per.second", "500000000".to_owned()),
-            ("log.cleaner.backoff.ms", "500".to_owned()),
-            ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
-            (ROLL, one_of(&[4000, 10_000])),
-            ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),
-            ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
-            ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
-            ("replica.fetch.max.bytes", one_of(&[768, 4096, 1 << 20])),
-            ("metadata.log.max.record.bytes.between.snapshots", snapshot_bytes.to_string()),
-            ("metadata.log.segment.ms", "5000".to_owned()),
-            ("metadata.max.retention.ms", "5000".to_owned()),
-            ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),
-            ("controller.quorum.fetch.max.bytes", [1 << 20, 2048][(seed % 2) as usize].to_string()),
-            ("group.consumer.assignment.interval.ms", one_of(&[0, 200])),
-            ("group.consumer.max.session.timeout.ms", "1800000".to_owned()),
-            ("group.initial.rebalance.delay.ms", one_of(&[0, 100])),
-            ("replica.fetch.response.max.bytes", one_of(&[8192, 10 << 20, 10 << 20])),
-            (UNCLEAN_INTERVAL, "500".to_owned()),
-            // Until then, a request to a controller that is cut off holds up all changes of ISRs.
-            ("controller.socket.timeout.ms", "3000".to_owned()),
-            (AUTO_CREATION, "true".to_owned()),
-            (GROUP_SIZE, MEMBERS_MAX.to_string()),
-            (CLASSIC_GROUP_SIZE, MEMBERS_MAX.to_string()),
-            // These differ from the defaults, and matter only to the scripts about them.
-            (PARTITIONS, "3".to_owned()),
-            (REPLICAS, nodes.min(2).to_string()),
-            (RACK, "rack-1".to_owned()),
-            (RETENTION_MINUTES, "10100".to_owned()),
-            ("log.retention.hours", "200".to_owned()),
-            (FETCH_BYTES, "1100000".to_owned()),
-            (PAGE_SIZE, "25".to_owned()),
-            (REQUEST_BYTES, "5000000".to_owned()),
-        ]
+        settings::draw(rng, nodes, seed)
     }
 
     async fn start(context: Context<Op>, rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
@@ -388,6 +329,7 @@ impl Workload for Kafka {
             is_ending: AtomicBool::new(false),
             adds_topic: AtomicBool::new(false),
             has_strict_offsets: AtomicBool::new(false),
+            has_opposite_defaults: AtomicBool::new(false),
             support: OnceLock::new(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
@@ -411,6 +353,7 @@ impl Workload for Kafka {
         }
         let support = support::find(&mut kafka.client("init"), nemesis, &kafka.partitions).await?;
         kafka.shared.support.get_or_init(|| support);
+        opposite_defaults::begin(&mut kafka, nemesis).await?;
         kafka.spawn_clients();
         reassignments::start(&mut kafka).await;
         strict_offsets::begin(&mut kafka).await;

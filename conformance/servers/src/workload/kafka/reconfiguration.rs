@@ -7,8 +7,6 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
 use highwater_wire::Str;
-use highwater_wire::messages::describe_configs::response::DescribeConfigsResourceResult;
-use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::{
     AlterConfigsRequest, DescribeConfigsRequest, DescribeGroupsRequest, IncrementalAlterConfigsRequest,
@@ -20,7 +18,7 @@ use super::admin::TOPIC;
 use super::client::{Client, Failure, TIMEOUT, check};
 use super::commits::coordinator;
 use super::scripts::{BROKER, DELETE, SET, TOPICS};
-use super::topic_settings::{OF_BROKER, OF_CLUSTER, compare, describing, values};
+use super::topic_settings::{OF_BROKER, OF_CLUSTER, alter, compare, describe, values};
 use super::topics::{NewTopic, create_topic};
 use super::{Kafka, RETENTION_MINUTES};
 use crate::workload::{Completed, Nemesis, Stop, Workload};
@@ -64,17 +62,6 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     };
     context.statuses.record_sequence("reconfiguration", completed.err());
     Ok(())
-}
-
-async fn describe(
-    client: &mut Client,
-    node: Node,
-    kind: i8,
-    name: &str,
-) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
-    let mut response = client.ask(node, describing(kind, name, None), i16::MAX, TIMEOUT).await?;
-    let result = response.results.pop().ok_or_else(|| Failure::missing("resource"))?;
-    check(result.error_code).map(|()| result.configs)
 }
 
 /// The client's address as brokers see it. They show it for the members of a group.
@@ -126,21 +113,9 @@ impl Changes<'_, '_> {
 
     /// Changes the settings of the broker, or the defaults of the cluster.
     async fn alter(&mut self, source: i8, config_operation: i8, all: &[(&str, &str)]) -> Result<(), Stop> {
-        let one = |&(name, value): &(&str, &str)| AlterableConfig {
-            name: name.into(),
-            config_operation,
-            value: Some(value.into()),
-        };
-        let resource_name = if source == OF_BROKER { self.id.as_str() } else { "" }.into();
-        let resource = AlterConfigsResource {
-            resource_type: BROKER,
-            resource_name,
-            configs: all.iter().map(one).collect(),
-        };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let name = if source == OF_BROKER { self.id.clone() } else { String::new() };
         let alter = async |client: &mut Client, node| {
-            let results = client.ask(node, request.clone(), i16::MAX, TIMEOUT).await?.responses;
-            check(results.first().ok_or_else(|| Failure::missing("resource"))?.error_code)
+            alter(client, node, (BROKER, &name), config_operation, all).await
         };
         self.require("a change of the brokers' settings", alter).await
     }

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use highwater_conformance_history::operation::Node;
 use highwater_wire::Str;
-use highwater_wire::messages::DescribeConfigsRequest;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_configs::response::DescribeConfigsResourceResult;
+use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
+use highwater_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
 use super::RETENTION_MINUTES;
+use super::client::{Client, Failure, TIMEOUT, check};
+use super::topics::ADMIN_TIMEOUT;
 
 /// The sources of a value. The lowest that has one counts.
 pub(super) const OF_TOPIC: i8 = 1;
@@ -24,7 +28,7 @@ pub(super) const LONG: i8 = 5;
 const DOUBLE: i8 = 6;
 const LIST: i8 = 7;
 
-const NEVER: &str = "9223372036854775807";
+pub(super) const NEVER: &str = "9223372036854775807";
 const WEEK_MS: &str = "604800000";
 
 /// A setting's name, type and default, a value that harms no topic, and its name at a broker if that may be changed at will.
@@ -80,6 +84,37 @@ pub(super) fn describing(resource_type: i8, name: &str, keys: Option<&[&str]>) -
     let configuration_keys = keys.map(|keys| keys.iter().copied().map(Str::from).collect());
     let resource = DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys };
     DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, ..Default::default() }
+}
+
+pub(super) async fn describe(
+    client: &mut Client,
+    node: Node,
+    kind: i8,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
+    let mut response = client.ask(node, describing(kind, name, None), i16::MAX, TIMEOUT).await?;
+    let result = response.results.pop().ok_or_else(|| Failure::missing("resource"))?;
+    check(result.error_code).map(|()| result.configs)
+}
+
+/// Applies one operation of IncrementalAlterConfigs to these settings of a resource. The history lacks it.
+pub(super) async fn alter(
+    client: &mut Client,
+    node: Node,
+    (resource_type, name): (i8, &str),
+    config_operation: i8,
+    all: &[(&str, impl AsRef<str>)],
+) -> Result<(), Failure> {
+    let configs = all.iter().map(|(name, value)| AlterableConfig {
+        name: (*name).into(),
+        config_operation,
+        value: Some(value.as_ref().into()),
+    });
+    let resource =
+        AlterConfigsResource { resource_type, resource_name: name.into(), configs: configs.collect() };
+    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let results = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await?.responses;
+    check(results.first().ok_or_else(|| Failure::missing("resource"))?.error_code)
 }
 
 /// Compares the description of a topic with the [`values`] of these sources, the drawn settings and the defaults.

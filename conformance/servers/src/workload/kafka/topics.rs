@@ -14,6 +14,7 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::admin::{TEMPORARY, alter_configs, describe};
 use super::client::{Client, Failure, TIMEOUT, at_any_node, check, record};
+use super::opposite_defaults;
 use super::read_committed::Marker;
 use super::view::PartitionView;
 use crate::workload::recorder::lock;
@@ -46,6 +47,10 @@ const REWRITING: [(&str, &str); 4] = [
     ("compression.type", "lz4"),
     ("message.timestamp.type", "LogAppendTime"),
 ];
+
+/// Settings that change only how a log is indexed and flushed.
+const UNUSUAL: [(&str, &str); 3] =
+    [("index.interval.bytes", "0"), ("flush.messages", "50"), ("flush.ms", "1000")];
 
 /// What may remove a partition's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,19 +178,21 @@ pub(super) async fn create_topic(client: &mut Client, node: Node, topic: &NewTop
         name: key.as_str().into(),
         value: Some(value.as_str().into()),
     };
+    let mut all = topic.config.clone();
+    all.extend(opposite_defaults::for_new_topic(client, &topic.config));
     let creatable = CreatableTopic {
         name: topic.name.as_str().into(),
         num_partitions: topic.partitions,
         replication_factor: topic.replicas as i16,
         assignments: Vec::new(),
-        configs: topic.config.iter().map(config).collect(),
+        configs: all.iter().map(config).collect(),
     };
     let request =
         CreateTopicsRequest { topics: vec![creatable], timeout_ms: ADMIN_TIMEOUT_MS, validate_only: false };
     let op = Topic {
         topic: in_history(&topic.name, topic.incarnation),
         partitions: Some(topic.partitions),
-        config: topic.config.clone(),
+        config: all,
     };
     let pending = client.begin(node, Op::CreateTopic(op));
     let result = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await.and_then(|response| {
@@ -312,7 +319,9 @@ pub(super) async fn create(
         let is_raised_later = can_alter && min_isr > 1 && client.rng.bool();
         let config = [(MIN_ISR, if is_raised_later { 1 } else { min_isr }.to_string()), segments];
         let rewriting = client.rng.choice(REWRITING).filter(|_| name != PLAIN && client.rng.u8(..3) == 0);
-        let more = needed.into_iter().chain(rewriting).map(|(key, value)| (key, value.to_owned()));
+        let unusual = client.rng.choice(UNUSUAL).filter(|_| client.rng.u8(..3) == 0);
+        let more =
+            needed.into_iter().chain(rewriting).chain(unusual).map(|(key, value)| (key, value.to_owned()));
         let config = config.into_iter().chain(more);
         let config = config.map(|(key, value)| (key.to_owned(), value)).collect();
         let mut topic = NewTopic {

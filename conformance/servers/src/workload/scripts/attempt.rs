@@ -42,6 +42,8 @@ pub(in crate::workload) enum Stage {
     Rejoined,
     /// One of three or more nodes is down.
     NodeLost,
+    /// No other script has more to do before the restart, so what changes now is in no checkpoint or snapshot.
+    LastMoment,
     /// It is still down. In some clusters the others have just been killed and started again.
     StillLost,
     /// It has been started. Its leaders do not hear it yet.
@@ -58,6 +60,7 @@ impl Stage {
             Self::Isolated => ", while a node is cut off",
             Self::Rejoined => ", after a node was cut off",
             Self::NodeLost => ", after the loss of a node",
+            Self::LastMoment => ", just before the restart",
             Self::StillLost => ", before a lost node returns",
             Self::Returned => ", before a lost node has caught up",
             Self::Restarted => ", after the restart",

@@ -157,7 +157,8 @@ impl<W: Scripted> Stages<'_, '_, W> {
             let node = *lost.get_or_init(|| self.nemesis.others(self.main_leader())[0]);
             self.nemesis.kill(&[node])?;
         }
-        self.enter(Stage::NodeLost, lost.get().copied()).await
+        self.enter(Stage::NodeLost, lost.get().copied()).await?;
+        self.enter(Stage::LastMoment, lost.get().copied()).await
     }
 
     async fn restart(&mut self, lost: Option<Node>) -> Result<(), Stop> {
