@@ -110,6 +110,7 @@ fields! {
     Leader "leader" Number,
     Epoch "epoch" Number,
     CurrentEpoch "current-epoch" Number,
+    PreviousEpoch "previous-epoch" Number,
     LastEpoch "last-epoch" Number,
     Offset "offset" Number,
     HighWatermark "high-watermark" Number,
@@ -117,6 +118,10 @@ fields! {
     Diverging "diverging" Flag,
     PreVote "pre-vote" Flag,
     Granted "granted" Flag,
+    Isr "isr" Text,
+    MemberEpochs "member-epochs" Flag,
+    Incarnation "incarnation" Text,
+    ShutDown "shut-down" Flag,
     Zxid "zxid" Zxid,
     State "state" Text,
     Round "round" Number,
@@ -237,7 +242,9 @@ impl Fields {
         let has_name = self.get(Field::Topic).is_some();
         let shown = self.0.iter().filter(|(field, value)| match field {
             Field::TopicId => !has_name,
-            Field::Error | Field::Diverging | Field::Hierarchical => *value != Value::Number(0),
+            Field::Error | Field::Diverging | Field::Hierarchical | Field::ShutDown => {
+                *value != Value::Number(0)
+            }
             _ => true,
         });
         shown.map(|(field, value)| format!(" {}={}", field.word(), value.spelled(*field, kind))).collect()

@@ -11,7 +11,7 @@ use highwater_supervisor::proxy::{Route, serve_with};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
-use crate::checks::{Checks, Violation};
+use crate::checks::{Checks, Exit, Violation};
 use crate::message::{Field, Message, Peer};
 use crate::protocols::Topics;
 use crate::rule::Action;
@@ -312,6 +312,21 @@ impl Messages {
     /// Tells the checks that a node has lost its disk. Call it while the node is down.
     pub fn wiped(&self, node: i32) {
         lock(&self.0.checks).wiped(node);
+    }
+
+    /// Tells the checks that a node was killed. Call it while the node is down.
+    pub fn killed(&self, node: i32) {
+        lock(&self.0.checks).exited(node, Exit::Killed);
+    }
+
+    /// Like [`Self::killed`], for a node that was told to stop. If it has not exited by itself, it was killed after that.
+    pub fn stopped(&self, node: i32, has_exited: bool) {
+        lock(&self.0.checks).exited(node, if has_exited { Exit::Stopped } else { Exit::Unknown });
+    }
+
+    /// Tells the checks that the cluster has eligible leader replicas, so that a broker must report a clean stop (KIP-966).
+    pub fn expect_eligible_leaders(&self) {
+        lock(&self.0.checks).expect_eligible_leaders();
     }
 
     /// Turns off the checks that count a majority, because the voters can change.

@@ -18,6 +18,10 @@ impl OwnRule {
     pub(super) async fn matches(&self) -> bool {
         matches!(timeout(MATCH, self.0.until_matched(self.1)).await, Ok(Some(_)))
     }
+
+    pub(super) fn has_matched(&self) -> bool {
+        self.0.rules().iter().any(|status| status.id == self.1 && status.matched > 0)
+    }
 }
 
 impl Drop for OwnRule {

@@ -41,15 +41,21 @@ impl Servers {
         match self {
             Self::Launched(nodes) => nodes.inject(node, injection),
             Self::Simulated(nodes) => nodes.inject(node, injection),
+        }?;
+        if let (Injection::Kill, Some(messages)) = (injection, self.messages()) {
+            messages.killed(node.0.into());
         }
+        Ok(())
     }
 
     /// Returns whether the node stopped in time. If not, it is killed.
     pub(super) async fn stop_within(&mut self, node: Node, time: Duration) -> Result<bool, Fault> {
-        match self {
+        let has_exited = match self {
             Self::Launched(nodes) => nodes.stop_within(node, time),
             Self::Simulated(nodes) => nodes.stop_within(node, time).await,
-        }
+        }?;
+        self.messages().inspect(|messages| messages.stopped(node, has_exited));
+        Ok(has_exited)
     }
 
     /// Tears the logs of a node that is down. Returns how many there were.

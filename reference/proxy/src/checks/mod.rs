@@ -4,6 +4,7 @@
 //! are known to have been sent in order only if they share a connection, or if one responds to a request that passed after
 //! the other. Every check relies on one of these, or on no order at all.
 
+mod brokers;
 mod kraft;
 mod partitions;
 mod zab;
@@ -17,6 +18,7 @@ use highwater_supervisor::proxy::Direction;
 use highwater_wire::ApiKey;
 
 use crate::message::{Fields, Kind, Message, Peer};
+pub(crate) use brokers::Exit;
 
 /// The most violations that are kept for a clause.
 const VIOLATIONS_MAX: usize = 3;
@@ -233,6 +235,7 @@ impl Passing<'_> {
 pub(crate) struct Checks {
     pub(crate) has_seen_zab: bool,
     findings: Findings,
+    brokers: brokers::Brokers,
     kraft: kraft::Quorum,
     partitions: partitions::Leaders,
     zab: zab::Ensemble,
@@ -266,6 +269,7 @@ impl Checks {
             Kind::Api(_) => {
                 link.is_checked |= self.kraft.observe(findings, &mut link.kraft, &passing);
                 self.partitions.observe(findings, &mut link.partitions, &passing);
+                self.brokers.observe(findings, &passing);
             }
             Kind::Packet(_) | Kind::NewLeaderAck => {
                 link.is_checked = true;
@@ -293,7 +297,16 @@ impl Checks {
         self.findings.is_uncounted = true;
     }
 
+    pub(crate) fn expect_eligible_leaders(&mut self) {
+        self.brokers.has_eligible_leaders = true;
+    }
+
+    pub(crate) fn exited(&mut self, node: i32, exit: Exit) {
+        self.brokers.exited(node, exit);
+    }
+
     pub(crate) fn wiped(&mut self, node: i32) {
+        self.brokers.exited(node, Exit::Unknown);
         self.findings.wiped.insert(node, highwater_net::event_time());
         self.kraft.wiped(node);
         self.zab.wiped(node);

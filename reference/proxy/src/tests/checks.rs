@@ -34,6 +34,28 @@ impl Proxies {
         self.connect(voter).exchange(2, &VoteRequest { topics: asked, ..Default::default() }, &response);
     }
 
+    /// Broker 1 registers with controller 3.
+    fn register(&self, incarnation: u128, previous_broker_epoch: i64) {
+        let asked = BrokerRegistrationRequest {
+            broker_id: 1,
+            incarnation_id: Uuid(incarnation),
+            previous_broker_epoch,
+            ..Default::default()
+        };
+        self.connect(3).there(&request(&asked, 3, 1));
+    }
+
+    fn beat(&self, broker_epoch: i64, current_metadata_offset: i64, want_shut_down: bool) {
+        let asked = BrokerHeartbeatRequest {
+            broker_id: 1,
+            broker_epoch,
+            current_metadata_offset,
+            want_shut_down,
+            ..Default::default()
+        };
+        self.connect(3).there(&request(&asked, 1, 1));
+    }
+
     /// A follower synchronises with a leader, which has nothing to send.
     fn follow(&self, follower: i64, leader: usize, epoch: i64) -> Ends {
         let mut ends = self.join(follower, leader, epoch - 1, epoch);
@@ -175,6 +197,55 @@ fn partition_has_one_leader_in_an_epoch_and_its_high_watermark_stays() {
     ends.fetch(TOPIC, 2, 3, 9, 9);
     proxies.connect(3).fetch(TOPIC, 2, 4, 9, 9);
     proxies.violate(&["isr/read/3", "isr/fetch/1", "isr/elect/1"]);
+}
+
+#[test]
+fn broker_names_its_previous_epoch_after_a_controlled_shutdown() {
+    let proxies = Proxies::new();
+    proxies.messages.expect_eligible_leaders();
+    let restart = |epoch: i64, is_leaving, has_exited, named| {
+        proxies.beat(epoch, 0, is_leaving);
+        proxies.messages.stopped(1, has_exited);
+        proxies.register(epoch as u128, named);
+    };
+    restart(10, true, true, 10);
+    restart(20, false, true, -1);
+    restart(30, true, false, -1);
+    restart(40, true, true, -1);
+    proxies.violate(&[]);
+    restart(50, true, true, 40);
+    proxies.violate(&["isr/elr/2"]);
+}
+
+#[test]
+fn broker_that_was_killed_has_a_new_incarnation_and_does_not_name_its_epoch() {
+    let proxies = Proxies::new();
+    proxies.register(1, 5);
+    proxies.beat(10, 0, false);
+    proxies.messages.killed(1);
+    proxies.register(2, 5);
+    proxies.beat(20, 0, false);
+    proxies.violate(&[]);
+    proxies.messages.killed(1);
+    proxies.register(2, 20);
+    proxies.violate(&["isr/broker/1", "isr/elr/2"]);
+}
+
+#[test]
+fn broker_claims_only_metadata_that_it_knows_to_be_committed() {
+    let proxies = Proxies::new();
+    let mut ends = proxies.connect(3);
+    ends.fetch(Uuid::METADATA, 1, 2, 0, 0);
+    ends.fetch(Uuid::METADATA, 1, 2, 9, 7);
+    proxies.beat(1, 6, false);
+    proxies.violate(&[]);
+    proxies.beat(1, 7, false);
+    proxies.violate(&["isr/broker/3"]);
+    // It may get a snapshot of what another node has.
+    proxies.connect(3).fetch(Uuid::METADATA, 2, 2, 20, 20);
+    ends.fetch(Uuid::METADATA, 1, 2, 9, -1);
+    proxies.beat(1, 19, false);
+    proxies.violate(&["isr/broker/3"]);
 }
 
 #[test]

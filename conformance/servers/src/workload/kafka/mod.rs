@@ -354,6 +354,9 @@ impl Workload for Kafka {
         let support = support::find(&mut kafka.client("init"), nemesis, &kafka.partitions).await?;
         kafka.shared.support.get_or_init(|| support);
         opposite_defaults::begin(&mut kafka, nemesis).await?;
+        if let Some(messages) = nemesis.messages().filter(|_| support.eligible_leaders) {
+            messages.expect_eligible_leaders();
+        }
         kafka.spawn_clients();
         reassignments::start(&mut kafka).await;
         strict_offsets::begin(&mut kafka).await;

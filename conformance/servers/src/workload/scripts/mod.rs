@@ -20,7 +20,7 @@ use attempt::Progress;
 pub(super) use attempt::{Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
 /// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
-pub(super) const WRONG_AT_ONE_STEP: usize = 3;
+const WRONG_AT_ONE_STEP: usize = 3;
 const WRONG_AT_ANY_STEP: usize = 5;
 const WAITS_IN_VAIN: usize = 2;
 pub(super) const ATTEMPTS_MAX: usize = 6;
@@ -138,13 +138,9 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
                 script.name,
                 progress.stage.words()
             );
-            let repeats = script.wrong.iter().filter(|step| Some(*step) == script.wrong.last()).count();
+            let repeats = script.waits_in_vain == WAITS_IN_VAIN || is_violation(&script.wrong);
             // The others go on, since the user may have accepted this failure.
-            match progress.is_conclusive
-                || repeats == WRONG_AT_ONE_STEP
-                || script.wrong.len() == WRONG_AT_ANY_STEP
-                || script.waits_in_vain == WAITS_IN_VAIN
-            {
+            match progress.is_conclusive || repeats {
                 true => {
                     statuses.record_script(&script.name, None);
                     let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
@@ -163,6 +159,12 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
     }
     let last = all.pop().and_then(|script| script.last).unwrap_or_default();
     Err(Stop::Inconclusive(format!("a script never ran undisturbed: {last}")))
+}
+
+/// Whether wrong responses at these steps, of which the last is new, are too many for chance.
+pub(super) fn is_violation(wrong: &[String]) -> bool {
+    let repeats = wrong.iter().filter(|step| Some(*step) == wrong.last()).count();
+    repeats == WRONG_AT_ONE_STEP || wrong.len() == WRONG_AT_ANY_STEP
 }
 
 /// On a busy machine dozens of scripts need a second attempt. Only the first few keep their lines.

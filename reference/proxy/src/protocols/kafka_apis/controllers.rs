@@ -72,7 +72,13 @@ impl Carries for AlterPartitionRequest {
         set(message, Replica, self.broker_id);
         partitions!(topic in &self.topics, one in &topic.partitions => {
             let part = Fields::of_topic("", topic.topic_id).with(Partition, one.partition_index);
-            message.push(part.with_known(Leader, self.broker_id).with_known(Epoch, one.leader_epoch));
+            let part = part.with_known(Leader, self.broker_id).with_known(Epoch, one.leader_epoch);
+            let members = &one.new_isr_with_epochs;
+            let mut isr: Vec<i32> = members.iter().map(|it| it.broker_id).chain(one.new_isr.iter().copied()).collect();
+            isr.sort_unstable();
+            let isr: Vec<String> = isr.iter().map(i32::to_string).collect();
+            let has_epochs = one.new_isr.is_empty() && members.iter().all(|it| it.broker_epoch >= 0);
+            message.push(part.with_text(Isr, &isr.join(",")).with(MemberEpochs, has_epochs));
         });
     }
 

@@ -135,9 +135,15 @@ without_parts! {
     InitProducerIdRequest: |_it, _message| {};
     AddOffsetsToTxnRequest: |it, message| set_group(message, &it.group_id, it.producer_epoch.into());
     EndTxnRequest: |it, message| set(message, Epoch, it.producer_epoch);
-    BrokerRegistrationRequest: |it, message| set(message, Replica, it.broker_id);
+    BrokerRegistrationRequest: |it, message| {
+        set(message, Replica, it.broker_id);
+        set(message, PreviousEpoch, it.previous_broker_epoch);
+        message.common.set(Incarnation, Value::Id(it.incarnation_id));
+    };
     BrokerHeartbeatRequest: |it, message| {
         set(message, Replica, it.broker_id);
         set(message, Epoch, it.broker_epoch);
+        set(message, Offset, it.current_metadata_offset);
+        set(message, ShutDown, it.want_shut_down);
     };
 }

@@ -73,9 +73,9 @@ apis! {
     VoteRequest: Replica Epoch PreVote Offset LastEpoch Leader Granted Error;
     BeginQuorumEpochRequest: Replica Epoch Leader Error;
     EndQuorumEpochRequest: Replica Epoch Leader Error;
-    AlterPartitionRequest: Topic Partition Replica Epoch Leader Error;
-    BrokerRegistrationRequest: Replica Error;
-    BrokerHeartbeatRequest: Replica Epoch Error;
+    AlterPartitionRequest: Topic Partition Replica Epoch Leader Isr MemberEpochs Error;
+    BrokerRegistrationRequest: Replica PreviousEpoch Error;
+    BrokerHeartbeatRequest: Replica Epoch Offset ShutDown Error;
     LeaderAndIsrRequest: Topic Partition Epoch Leader;
 }
 

@@ -1,4 +1,4 @@
-//! Registers three brokers that do not exist, and takes a partition of theirs through ISR changes and elections (KIP-631, KIP-497).
+//! Registers brokers that do not exist, and takes partitions of theirs through ISR changes and elections (KIP-631, KIP-497).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,15 +16,15 @@ use highwater_wire::messages::{
     AllocateProducerIdsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
     BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
 };
-use highwater_wire::{ApiRequest, ErrorCode, Str, Uuid};
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str, Uuid};
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, FAR, PATIENCE, played_uuid};
 use crate::workload::deadline::POLL;
-use crate::workload::kafka::client::{Client, Failure, TIMEOUT};
+use crate::workload::kafka::client::Client;
 use crate::workload::kafka::scripts::REPLICAS;
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
-use crate::workload::scripts::{ATTEMPTS_MAX, End, Step, WRONG_AT_ONE_STEP, same, sorted};
+use crate::workload::scripts::{ATTEMPTS_MAX, End, Step, is_violation, same, sorted};
 use crate::workload::{Completed, Nemesis, Stop};
 
 const FIRST_ID: i32 = 9_000;
@@ -65,49 +65,81 @@ struct Brokers<'a> {
     heard: Instant,
     /// Whether a session may have ended.
     is_disturbed: bool,
+    /// The API of the last request.
+    asked: ApiKey,
     topic: (Str, Uuid),
     leader_epoch: i32,
     partition_epoch: i32,
 }
 
+/// Judges the attempts as those of a script.
 pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
-    let mut failed = Vec::new();
-    for attempt in 0..ATTEMPTS_MAX as i32 {
-        let cluster = Cluster::find(client, nemesis).await?;
-        let (epoch, name) = (cluster.epoch, format!("{}played-{attempt}", client.shared.context.prefix));
-        let mut brokers = Brokers {
-            peer: client.peer(),
-            admin: client,
-            cluster,
-            ids: [0, 1, 2].map(|place| FIRST_ID + 3 * attempt + place),
-            epochs: BTreeMap::new(),
-            active: BTreeMap::new(),
-            heard: Instant::now(),
-            is_disturbed: false,
-            topic: (name.as_str().into(), Uuid::ZERO),
-            leader_epoch: 0,
-            partition_epoch: 0,
+    let statuses = client.shared.context.statuses.clone();
+    let (mut wrong, mut number, mut last) = (Vec::new(), 0, String::new());
+    for _ in 0..ATTEMPTS_MAX {
+        let next = async || {
+            number += 1;
+            attempt(client, number).await
         };
-        let (step, found) = match brokers.play().await {
-            Ok(()) => return Ok(Ok(())),
+        let Attempt { end, epoch, is_disturbed } =
+            match nemesis.require(REPLICAS, "the played brokers", next).await {
+                Err(Stop::Violated(REPLICAS, found)) => {
+                    statuses.violate(REPLICAS, found);
+                    return Ok(Ok(()));
+                }
+                result => result?,
+            };
+        let (step, found) = match end {
             Err(End::Wrong { step, found }) => (step, found),
             Err(End::Unsupported(why)) => return Ok(Err(why)),
-            Err(End::Stalled | End::NotDrawn(_)) => continue,
+            _ => return Ok(Ok(())),
         };
-        let is_disturbed = brokers.is_disturbed || brokers.heard.elapsed() > SESSION_MIN;
+        last = format!("played brokers: {step}: {found}");
         if is_disturbed || Cluster::find(client, nemesis).await?.epoch != epoch {
             continue;
         }
-        failed.push(step.clone());
-        if failed.iter().filter(|it| **it == step).count() == WRONG_AT_ONE_STEP {
-            client.shared.context.statuses.violate(REPLICAS, format!("played brokers: {step}: {found}"));
+        wrong.push(step);
+        if is_violation(&wrong) {
+            statuses.violate(REPLICAS, last);
             return Ok(Ok(()));
         }
     }
-    Ok(
-        Err("the controller was too slow for their sessions, or an unplanned election came between"
-            .to_owned()),
-    )
+    Err(Stop::Inconclusive(format!("a sequence never ran undisturbed: {last}")))
+}
+
+/// An attempt that got all its responses.
+struct Attempt {
+    end: Step,
+    /// The controller's.
+    epoch: i32,
+    is_disturbed: bool,
+}
+
+/// Fails with the request that got no response.
+async fn attempt(client: &mut Client, number: i32) -> Result<Attempt, String> {
+    let cluster = Cluster::of(client).await.map_err(|failure| failure.to_string())?;
+    let (epoch, name) = (cluster.epoch, format!("{}played-{number}", client.shared.context.prefix));
+    let mut brokers = Brokers {
+        peer: client.peer(),
+        admin: client,
+        cluster,
+        ids: [0, 1, 2].map(|place| FIRST_ID + 6 * number + place),
+        epochs: BTreeMap::new(),
+        active: BTreeMap::new(),
+        heard: Instant::now(),
+        is_disturbed: false,
+        asked: ApiKey::BrokerRegistration,
+        topic: (name.as_str().into(), Uuid::ZERO),
+        leader_epoch: 0,
+        partition_epoch: 0,
+    };
+    let end = brokers.play().await;
+    if let Err(End::Stalled) = end {
+        // Each attempt leaves brokers and topics behind.
+        sleep(SESSION_MIN).await;
+        return Err(format!("{:?} at n{}: no response", brokers.asked, brokers.cluster.node));
+    }
+    Ok(Attempt { end, epoch, is_disturbed: brokers.is_disturbed || brokers.heard.elapsed() > SESSION_MIN })
 }
 
 impl Brokers<'_> {
@@ -115,12 +147,15 @@ impl Brokers<'_> {
         self.refuse_registrations().await?;
         self.join().await?;
         self.check_broker_epochs().await?;
-        self.create_topic().await?;
+        self.create_topic(&[(MIN_ISR, "1"), (UNCLEAN_ELECTION, "true")]).await?;
         self.refuse_changes().await?;
         self.change_isr().await?;
         self.shut_down().await?;
         self.recover().await?;
-        self.hand_over().await
+        self.hand_over().await?;
+        self.begin_anew().await?;
+        self.replace_followers().await?;
+        self.elect_clean_follower().await
     }
 
     async fn refuse_registrations(&mut self) -> Step {
@@ -199,7 +234,7 @@ impl Brokers<'_> {
         Ok(())
     }
 
-    async fn create_topic(&mut self) -> Step {
+    async fn create_topic(&mut self, configs: &[(&str, &str)]) -> Step {
         let config = |(name, value): (&str, &str)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value.into()),
@@ -212,12 +247,11 @@ impl Brokers<'_> {
                 partition_index: 0,
                 broker_ids: self.ids.to_vec(),
             }],
-            configs: [(MIN_ISR, "1"), (UNCLEAN_ELECTION, "true")].map(config).to_vec(),
+            configs: configs.iter().copied().map(config).collect(),
         }];
         let request =
-            CreateTopicsRequest { topics, timeout_ms: TIMEOUT.as_millis() as i32, validate_only: false };
-        let response = self.admin.ask(self.cluster.node, request, i16::MAX, TIMEOUT).await;
-        let created = received(response)?.topics.pop().unwrap_or_default();
+            CreateTopicsRequest { topics, timeout_ms: PATIENCE.as_millis() as i32, validate_only: false };
+        let created = self.call(request).await?.topics.pop().unwrap_or_default();
         self.topic.1 = created.topic_id;
         compare::<CreateTopicsRequest>("played brokers", created.error_code, ErrorCode::NONE)
     }
@@ -327,8 +361,7 @@ impl Brokers<'_> {
         let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![leader]) }];
         let topics = vec![ReassignableTopic { name: self.topic.0.clone(), partitions }];
         let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
-        let response = self.admin.ask(self.cluster.node, request, i16::MAX, TIMEOUT).await;
-        let code = received(response)?.error_code;
+        let code = self.call(request).await?.error_code;
         compare::<AlterPartitionReassignmentsRequest>("played brokers", code, ErrorCode::NONE)?;
         self.alter(
             "the end of a move",
@@ -341,6 +374,67 @@ impl Brokers<'_> {
         self.turn("a shutdown without partitions", former, SHUT_DOWN, STOPPED).await?;
         self.turn("a shutdown of a fenced broker", stopped, SHUT_DOWN, STOPPED).await?;
         self.turn("a shutdown of a leader that wants to be fenced", leader, (true, true), STOPPED).await
+    }
+
+    /// Three other brokers get a partition that needs them all.
+    async fn begin_anew(&mut self) -> Step {
+        self.ids = self.ids.map(|id| id + 3);
+        for id in self.ids {
+            let epoch = self.register("a new broker", self.cluster.registration(id), ErrorCode::NONE).await?;
+            self.activate("a new broker", id, epoch).await?;
+        }
+        self.topic.0 = format!("{}-eligible", self.topic.0).as_str().into();
+        (self.leader_epoch, self.partition_epoch) = (0, 0);
+        self.create_topic(&[(MIN_ISR, "3"), (UNCLEAN_ELECTION, "false")]).await
+    }
+
+    /// The followers fall silent, and new processes register once their sessions have ended. The leader's session is older, but its heartbeats
+    /// renew it, so it keeps its partition and its leader epoch.
+    async fn replace_followers(&mut self) -> Step {
+        let ([leader, crashed, clean], began) = (self.ids, Instant::now());
+        self.active.retain(|id, _| *id == leader);
+        for (id, previous_broker_epoch) in
+            [(crashed, self.epochs[&crashed] - 1), (clean, self.epochs[&clean])]
+        {
+            let (step, incarnation_id) = ("a broker whose session has ended", played_uuid(id + (1 << 20)));
+            let request = BrokerRegistrationRequest {
+                incarnation_id,
+                previous_broker_epoch,
+                ..self.cluster.registration(id)
+            };
+            let response = loop {
+                let response = self.send(request.clone()).await?;
+                if response.error_code != ErrorCode::DUPLICATE_BROKER_REGISTRATION.0 {
+                    break response;
+                }
+                if began.elapsed() > PATIENCE {
+                    return Err(End::Unsupported(format!("a broker's session lasts more than {PATIENCE:?}")));
+                }
+                sleep(POLL).await;
+            };
+            compare::<BrokerRegistrationRequest>(step, response.error_code, ErrorCode::NONE)?;
+            same(
+                "whether a new process has a later broker epoch",
+                response.broker_epoch > self.epochs[&id],
+                true,
+            )?;
+            self.activate(step, id, response.broker_epoch).await?;
+        }
+        self.grant("a leader whose heartbeats have outlasted a session", self.change(leader, &[leader])).await
+    }
+
+    /// Only the follower that has named its last broker epoch is still eligible, although the other comes first (KIP-966).
+    async fn elect_clean_follower(&mut self) -> Step {
+        let [leader, _, clean] = self.ids;
+        if self.admin.shared.support().eligible_leaders {
+            self.turn("the last member of an ISR", leader, FENCE, FENCED).await?;
+            self.leader_epoch += 1;
+            self.grant("an eligible replica that has stopped cleanly", self.change(clean, &[clean])).await?;
+        }
+        for id in self.ids {
+            self.turn("a shutdown of a broker that wants to be fenced", id, (true, true), STOPPED).await?;
+        }
+        Ok(())
     }
 }
 
@@ -388,12 +482,18 @@ impl Brokers<'_> {
         Ok(())
     }
 
+    /// Unfences a process that has just registered.
+    async fn activate(&mut self, step: &str, id: i32, epoch: i64) -> Step {
+        self.epochs.insert(id, epoch);
+        same(step, self.heartbeat(step, id, FAR, SERVE).await?.1, ACTIVE)?;
+        self.active.insert(id, FAR);
+        Ok(())
+    }
+
     async fn keep_alive(&mut self) -> Step {
         let sent = Instant::now();
         for (id, offset) in self.active.clone() {
-            let response =
-                self.peer.ask(self.cluster.node, self.beat(id, offset, SERVE), i16::MAX, TIMEOUT).await;
-            let code = received(response)?.error_code;
+            let code = self.call(self.beat(id, offset, SERVE)).await?.error_code;
             compare::<BrokerHeartbeatRequest>("an active broker", code, ErrorCode::NONE)?;
         }
         self.is_disturbed |= std::mem::replace(&mut self.heard, sent).elapsed() > SESSION_MIN;
@@ -464,16 +564,20 @@ impl Brokers<'_> {
         if self.heard.elapsed() > HEARTBEAT {
             self.keep_alive().await?;
         }
-        let response = self.peer.ask(self.cluster.node, request, i16::MAX, TIMEOUT).await;
-        received(response)
+        self.call(request).await
     }
-}
 
-fn received<T>(response: Result<T, Failure>) -> Step<T> {
-    response.map_err(|failure| match failure.is_unsupported() {
-        true => End::Unsupported(failure.to_string()),
-        false => End::Stalled,
-    })
+    /// Requests about topics go to the broker's port.
+    async fn call<R: ApiRequest>(&mut self, request: R) -> Step<R::Response> {
+        self.asked = R::API_KEY;
+        let is_admin = matches!(R::API_KEY, ApiKey::CreateTopics | ApiKey::AlterPartitionReassignments);
+        let client = if is_admin { &mut *self.admin } else { &mut self.peer };
+        let response = client.ask(self.cluster.node, request, i16::MAX, PATIENCE).await;
+        response.map_err(|failure| match failure.is_unsupported() {
+            true => End::Unsupported(failure.to_string()),
+            false => End::Stalled,
+        })
+    }
 }
 
 fn compare<R: ApiRequest>(step: &str, found: i16, expected: ErrorCode) -> Step {

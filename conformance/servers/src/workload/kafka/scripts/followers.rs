@@ -1,4 +1,4 @@
-//! Scripts that send the fetches of a follower whose own are held.
+//! Scripts about which followers a leader keeps in the ISR. Most send the fetches of a follower whose own are held.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::script::{LONG_MS, Script};
 use crate::workload::kafka::read_committed::whole_batches;
+use crate::workload::own_rule::OwnRule;
 use crate::workload::scripts::{End, Roles, Stage, Step, same, sleep_ms, sorted};
 
 /// Two such times between fetches are less than any useful `replica.lag.time.max.ms`.
@@ -30,6 +31,12 @@ impl Script {
         request
     }
 
+    /// A rule that matches if its leader proposes this ISR.
+    fn watch_isr(&self, nodes: &[Node]) -> Step<OwnRule> {
+        let ids = sorted(nodes.iter().map(|node| self.id_of(*node)));
+        self.watch_proposals(&format!("isr={}", Vec::from_iter(ids.iter().map(i32::to_string)).join(",")))
+    }
+
     /// As this node knows it.
     async fn isr_at(&mut self, node: Node) -> Step<Vec<Node>> {
         self.node = Some(node);
@@ -38,11 +45,37 @@ impl Script {
     }
 }
 
-/// Neither follower ever fetches from the log's end. One keeps up and stays in the ISR. The other falls behind and leaves it.
+/// Times the rounds of a script in each of which a follower has fetched.
+struct Pace {
+    began: Instant,
+    longest: Duration,
+}
+
+impl Pace {
+    fn new() -> Self {
+        Self { began: Instant::now(), longest: Duration::ZERO }
+    }
+
+    async fn next_round(&mut self) {
+        sleep_ms(100).await;
+        self.longest = self.longest.max(std::mem::replace(&mut self.began, Instant::now()).elapsed());
+    }
+
+    /// A leader may drop a follower after a slow round.
+    fn require_kept(&self, follower: &str, is_dropped: bool) -> Step {
+        if is_dropped && self.longest.max(self.began.elapsed()) > INTERVAL_MAX {
+            return Err(End::NotDrawn("prompt responses"));
+        }
+        same(&format!("whether the leader drops {follower} from the ISR"), is_dropped, false)
+    }
+}
+
+/// No follower ever fetches from the log's end. One keeps up and stays in the ISR, while another of its partition gets no records and leaves it.
+/// The third falls behind and leaves it too.
 pub(super) async fn follower_pace(s: &mut Script) -> Step {
-    let (Roles { lagging, spare, .. }, mut slow) = (s.attempt.roles()?, s.other("slow"));
-    let nodes = [spare, lagging];
-    tokio::try_join!(s.create_in_sync(&nodes, "1"), slow.create_in_sync(&nodes, "1"))?;
+    let (Roles { isolated, lagging, spare }, mut slow) = (s.attempt.roles()?, s.other("slow"));
+    let nodes = [spare, lagging, isolated];
+    tokio::try_join!(s.create_in_sync(&nodes, "1"), slow.create_in_sync(&nodes[..2], "1"))?;
     s.await_stage(Stage::Lagging).await?;
     fetch_at_two_paces(s, &mut slow, nodes).await?;
     // The real follower lacks what was committed in its name.
@@ -52,25 +85,53 @@ pub(super) async fn follower_pace(s: &mut Script) -> Step {
     Ok(())
 }
 
-async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower]: [Node; 2]) -> Step {
-    let (mut end, mut rounds_left, mut longest) = (1, 3, Duration::ZERO);
+async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower, stuck]: [Node; 3]) -> Step {
     let fetch = |s: &Script, offset| s.follower_fetch((follower, -1), offset, (0, 0));
-    let mut began = Instant::now();
+    let _stuck = s.attempt.add_rule(&s.fetch_failure("NOT_LEADER_OR_FOLLOWER"))?;
+    let removals = [s.watch_isr(&[leader])?, s.watch_isr(&[leader, stuck])?];
+    let (mut end, mut rounds_left, mut pace) = (1, 3, Pace::new());
     s.ok("a follower at the end", fetch(s, end)).await?;
     while rounds_left > 0 {
         tokio::try_join!(s.append_uncommitted("a", end), slow.append_uncommitted("a", end))?;
         s.ok("a follower that keeps up", fetch(s, end)).await?;
         slow.ok("a follower that falls behind", fetch(slow, 1 + end / 3)).await?;
         end += 1;
-        rounds_left -= i32::from(slow.isr_at(leader).await? == [leader]);
-        s.attempt.note_wait("a follower that falls behind to leave the ISR".to_owned())?;
-        sleep_ms(100).await;
-        longest = longest.max(std::mem::replace(&mut began, Instant::now()).elapsed());
+        let (isr, slow_isr) = tokio::try_join!(s.isr_at(leader), slow.isr_at(leader))?;
+        rounds_left -= i32::from(slow_isr == [leader] && !isr.contains(&stuck));
+        s.attempt.note_wait("followers that fall behind to leave the ISR".to_owned())?;
+        pace.next_round().await;
     }
-    match same("the ISR with a follower that keeps up", s.isr_at(leader).await?, sorted([leader, follower])) {
-        Err(_) if longest.max(began.elapsed()) > INTERVAL_MAX => Err(End::NotDrawn("prompt responses")),
-        result => result,
+    let is_dropped =
+        !s.isr_at(leader).await?.contains(&follower) || removals.iter().any(OwnRule::has_matched);
+    pace.require_kept("a follower that keeps up", is_dropped)
+}
+
+/// A follower stays in the ISR at the first write after more than `replica.lag.time.max.ms`, although its fetch session has not named the partition
+/// since. Writes to another partition show that it fetches, and a follower that is not heard shows that the time is over.
+pub(super) async fn idle_follower(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let [mut busy, mut clock] = ["busy", "clock"].map(|name| s.other(name));
+    let (heard, unheard) = ([spare, isolated], [spare, lagging]);
+    tokio::try_join!(
+        s.create_in_sync(&heard, "1"),
+        busy.create_in_sync(&heard, "2"),
+        clock.create_in_sync(&unheard, "1")
+    )?;
+    s.await_stage(Stage::Lagging).await?;
+    clock.append_uncommitted("a", 1).await?;
+    let (removal, mut rounds_left, mut pace) = (s.watch_isr(&[spare])?, 4, Pace::new());
+    while rounds_left > 0 {
+        busy.ok("a follower that fetches", busy.produce_one("a")).await?;
+        if clock.isr_at(spare).await? == [spare] {
+            rounds_left -= 1;
+            if rounds_left == 1 {
+                s.ok("an idle partition", s.produce_one("a")).await?;
+            }
+        }
+        s.attempt.note_wait("a follower that is not heard to leave the ISR".to_owned())?;
+        pace.next_round().await;
     }
+    pace.require_kept("the follower of an idle partition", removal.has_matched())
 }
 
 /// These fetches do not show their sender to have the leader's last record.

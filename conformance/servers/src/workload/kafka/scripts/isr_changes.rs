@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::script::{LONG_MS, Script};
 use super::topics::SET;
 use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::own_rule::OwnRule;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
 
 /// Time for a write to succeed wrongly.
@@ -23,6 +24,16 @@ impl Script {
     /// The rule that refuses changes of its ISR. `count` is `all` or `next N`.
     fn refusal(&self, code: &str, count: &str) -> String {
         format!("error {code} {count} AlterPartition request topic={}", self.name)
+    }
+
+    /// The rule that gives its followers an error in place of records.
+    pub(super) fn fetch_failure(&self, code: &str) -> String {
+        format!("error {code} all Fetch response to nodes topic={} records=yes", self.name)
+    }
+
+    /// A rule that matches if its leader proposes an ISR that meets this condition. Clients may never see a change that is soon undone.
+    pub(super) fn watch_proposals(&self, condition: &str) -> Step<OwnRule> {
+        self.attempt.add_rule(&format!("watch AlterPartition request topic={} {condition}", self.name))
     }
 
     /// Sends a follower's fetch in the first leader epoch.
@@ -46,13 +57,15 @@ impl Script {
 pub(super) async fn refused_isr_changes(s: &mut Script) -> Step {
     let Roles { lagging, spare, .. } = s.attempt.roles()?;
     s.create_in_sync(&[spare], "1").await?;
+    let unstated = s.watch_proposals("member-epochs=no")?;
     let mut rules = Vec::new();
     for code in ["INELIGIBLE_REPLICA", "REQUEST_TIMED_OUT", "NOT_CONTROLLER"] {
         rules.push(s.attempt.add_rule(&s.refusal(code, "next 1"))?);
     }
     s.ok("a second replica", s.reassign(Some(&[spare, lagging].map(|node| s.id_of(node))))).await?;
     s.await_isr(&[spare, lagging]).await?;
-    drop(rules);
+    same("whether a proposal lacks a member's broker epoch (KIP-903)", unstated.has_matched(), false)?;
+    drop((rules, unstated));
 
     s.await_stage(Stage::Lagging).await?;
     let rule = s.attempt.add_rule(&s.refusal("REQUEST_TIMED_OUT", "all"))?;
@@ -127,8 +140,11 @@ pub(super) async fn abandoned_join(s: &mut Script) -> Step {
 pub(super) async fn unheard_follower(s: &mut Script) -> Step {
     let Roles { lagging, spare, .. } = s.attempt.roles()?;
     s.await_stage(Stage::Lagging).await?;
+    let began = Instant::now();
     s.create_replicas(&[spare, lagging], &[(MIN_ISR, "1")]).await?;
     s.await_isr(&[spare]).await?;
+    let is_early = began.elapsed().as_millis() < WITHIN_LAG_MS as u128;
+    same("whether a new leader drops a follower without waiting for it", is_early, false)?;
     s.await_stage(Stage::Rejoined).await?;
     s.await_isr(&[spare, lagging]).await
 }
@@ -170,9 +186,7 @@ pub(super) async fn failed_fetches(s: &mut Script) -> Step {
 async fn fail_fetch(s: &mut Script, [leader, follower]: [Node; 2], error: &str) -> Step {
     s.await_stage(Stage::Rejoined).await?;
     s.await_isr(&[leader, follower]).await?;
-    let rule = s
-        .attempt
-        .add_rule(&format!("error {error} all Fetch response to nodes topic={} records=yes", s.name))?;
+    let rule = s.attempt.add_rule(&s.fetch_failure(error))?;
     let began = Instant::now();
     let code = s.write_once(leader, SHORT_MS).await?;
     let is_prompt = began.elapsed().as_millis() < WITHIN_LAG_MS as u128;

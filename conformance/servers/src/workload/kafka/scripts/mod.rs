@@ -157,7 +157,7 @@ impl Scripted for Kafka {
         REPLICAS => isr::{deleted_while_waiting};
         REPLICAS => distant_logs::{trimmed_follower, emptied_follower};
         REPLICAS => quorum::{undone_decisions};
-        REPLICAS => followers::{uncounted_fetches, follower_pace, diverging_followers};
+        REPLICAS => followers::{uncounted_fetches, follower_pace, idle_follower, diverging_followers};
         REPLICAS => steadiness::{sole_controller};
         REPLICAS => lost_broker::{crashed_replica};
         REPLICAS => moves::{leader_throttle, follower_throttle, cancelled_move, shrinking_move, returned_replica};
