@@ -134,6 +134,8 @@ struct Context<T> {
     has_crashes: bool,
     /// Whether the round ends with changes of the voters.
     has_voter_changes: bool,
+    /// Whether the coordinators' topics need all their replicas during the faults.
+    has_strict_coordinators: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.
     slowdown: u32,
 }

@@ -143,6 +143,8 @@ pub(super) fn play<W: Workload>(
         has_crashes: matches!(round.seed % 4, 0 | 3),
         // These clusters take snapshots most often.
         has_voter_changes: round.seed % 3 == 1,
+        // These clusters have three or more nodes.
+        has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
         slowdown: round.slowdown,
     };
     let recorder = context.recorder.clone();

@@ -4,7 +4,8 @@ use crate::anomaly::{Checked, ensure};
 use crate::kafka::index::{Index, Seen};
 
 /// A coordinator gets these from its own log. They do not make its clients look for another coordinator.
-const OF_THE_LOG: [&str; 2] = ["NOT_LEADER_OR_FOLLOWER", "NOT_ENOUGH_REPLICAS"];
+const OF_THE_LOG: [&str; 3] =
+    ["NOT_LEADER_OR_FOLLOWER", "NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"];
 
 pub(super) fn coordinators_translate_log_errors(index: &Index<'_>) -> Checked {
     for group in index.groups.values() {

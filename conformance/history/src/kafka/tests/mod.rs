@@ -112,6 +112,7 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("acknowledged_batches_are_in_the_log", "1 n1 ok produce [a]; 2 n2 ok produce [b] offset=0; 3 n2 ok fetch [b@0] offset=0"),
         ("compaction_keeps_the_latest_records", "COMPACTED; 1 n1 ok produce [k=a k= j=b] offset=0; 2 n1 ok fetch [j=b@2] offset=0 high_watermark=3"),
         ("coordinators_translate_log_errors", "1 n1 failed:NOT_ENOUGH_REPLICAS offset-commit offset=1"),
+        ("coordinators_translate_log_errors", "1 n1 unknown:NOT_ENOUGH_REPLICAS_AFTER_APPEND offset-commit offset=1"),
         ("coordinators_translate_log_errors", "1 n1 unknown:NOT_LEADER_OR_FOLLOWER init-transactions"),
         ("fetches_are_in_order", "1 n1 ok produce [a b] offset=0; 2 n1 ok fetch [b@1 a@0] offset=0"),
         ("batches_are_whole", "1 n1 unknown produce [a b]; 1 n1 unknown produce [c]; 2 n1 ok fetch [a@0 c@1] offset=0"),

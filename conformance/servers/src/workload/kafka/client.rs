@@ -11,7 +11,7 @@ use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::{Node, Outcome};
 use highwater_wire::{ApiRequest, ErrorCode};
 
-use super::Shared;
+use super::{Shared, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::Pending;
 
@@ -159,6 +159,8 @@ pub(super) struct Client {
     pub(super) reads_committed: bool,
     /// A node that it asks only when told to.
     pub(super) avoided: Option<Node>,
+    /// Whether it also sends invalid requests.
+    pub(super) is_script: bool,
     /// Whether it connects to the nodes' controller ports.
     is_peer: bool,
     connections: BTreeMap<Node, Connection>,
@@ -174,6 +176,7 @@ impl Client {
             rng,
             connections: BTreeMap::new(),
             avoided: None,
+            is_script: false,
             is_peer: false,
             values: 0,
             reads_committed: false,
@@ -288,14 +291,17 @@ impl Client {
         ))
     }
 
-    pub(super) async fn ask<R: ApiRequest>(
+    pub(super) async fn ask<R: ApiRequest<Response: 'static>>(
         &mut self,
         node: Node,
         request: R,
         highest: i16,
         wait: Duration,
     ) -> Result<R::Response, Failure> {
-        self.send(node, request, highest).await?.response(wait).await
+        let response = self.send(node, request, highest).await?.response(wait).await?;
+        errors::error_in(&response)
+            .inspect(|code| errors::judge(&self.shared, node, R::API_KEY, *code, !self.is_script));
+        Ok(response)
     }
 }
 

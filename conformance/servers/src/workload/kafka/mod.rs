@@ -8,6 +8,8 @@ mod client;
 mod commits;
 mod consumer_members;
 mod ending;
+mod epochs;
+mod errors;
 mod hanging;
 mod isr_changes;
 mod lookups;
@@ -109,6 +111,7 @@ struct Shared {
     /// See [`opposite_defaults`].
     has_opposite_defaults: AtomicBool,
     support: OnceLock<Support>,
+    unexpected: Mutex<errors::Unexpected>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
     /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
@@ -331,6 +334,7 @@ impl Workload for Kafka {
             has_strict_offsets: AtomicBool::new(false),
             has_opposite_defaults: AtomicBool::new(false),
             support: OnceLock::new(),
+            unexpected: Mutex::default(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
         };
@@ -358,8 +362,9 @@ impl Workload for Kafka {
             messages.expect_eligible_leaders();
         }
         kafka.spawn_clients();
+        epochs::start(&mut kafka);
         reassignments::start(&mut kafka).await;
-        strict_offsets::begin(&mut kafka).await;
+        strict_offsets::begin(&kafka).await;
         Ok(kafka)
     }
 

@@ -9,12 +9,12 @@ use highwater_conformance_history::kafka::{ALL, InitProducerId, Op, Produce, Pro
 use highwater_conformance_history::operation::Node;
 use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};
 use highwater_wire::messages::{InitProducerIdRequest, ProduceRequest};
-use highwater_wire::{ErrorCode, Str};
+use highwater_wire::{ApiKey, ErrorCode, Str};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::client::{Client, Failure, InFlight, TIMEOUT, check, record};
 use super::topics::{Partition, Policy};
-use super::{Shared, batches};
+use super::{Shared, batches, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::{Pending, lock};
 
@@ -169,6 +169,9 @@ impl Sent {
                         .map(|()| (0..1 << 62).contains(&one.base_offset).then_some(one.base_offset)),
                 }
             });
+            if let Err(Failure::Code(code)) = result {
+                errors::judge(&self.shared, self.node, ApiKey::Produce, code, true);
+            }
             record(pending, &result, |op, offset| {
                 if let Op::Produce(produce) | Op::TxnProduce(TxnProduce { produce, .. }) = op {
                     produce.offset = *offset;

@@ -26,8 +26,8 @@ fn replicas(kafka: &Kafka, topic: &str) -> usize {
     lock(&kafka.shared.view).newest(topic, 0).map_or(0, |view| view.replicas.len())
 }
 
-pub(super) async fn begin(kafka: &mut Kafka) {
-    if replicas(kafka, OFFSETS_TOPIC) < 2 || kafka.rng.u8(..3) > 0 {
+pub(super) async fn begin(kafka: &Kafka) {
+    if replicas(kafka, OFFSETS_TOPIC) < 2 || !kafka.shared.context.has_strict_coordinators {
         return;
     }
     for topic in INTERNAL_TOPICS.into_iter().filter(|topic| replicas(kafka, topic) > 1) {

@@ -7,7 +7,7 @@ use highwater_wire::messages::{
     AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, ProduceRequest,
     TxnOffsetCommitRequest,
 };
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::TRANSACTION_REPLICAS;
 use super::client::{Client, Failure, TIMEOUT, check};
@@ -111,6 +111,11 @@ async fn advertised(client: &mut Client) -> Result<Support, Failure> {
     })
 }
 
+/// The id that tries transactions out. In a new cluster it gets the first producer id.
+pub(super) fn first_transactional_id(client: &Client) -> Str {
+    format!("{}id-first", client.shared.context.prefix).as_str().into()
+}
+
 /// Brokers that were given a replication factor that they can meet may only be slow, so the clients keep trying.
 async fn try_transactions(
     client: &mut Client,
@@ -119,7 +124,8 @@ async fn try_transactions(
     let is_refusal = |failure: &Failure| {
         failure.is_unsupported() || failure.is(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     };
-    let (mut producer, mut result) = (TxnProducer::new(client, false), Err(Failure::missing("producer id")));
+    let (mut producer, mut result) =
+        (TxnProducer::with_id(first_transactional_id(client), false), Err(Failure::missing("producer id")));
     let is_decided = async || {
         result = producer.init(client, false).await;
         result.as_ref().err().is_none_or(is_refusal)

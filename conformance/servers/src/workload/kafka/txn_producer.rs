@@ -37,7 +37,7 @@ pub(super) const OLD_END: i16 = 4;
 
 /// The first version of InitProducerId with which a producer bumps its own epoch (KIP-360), and the last stable one.
 const INIT_WITH_EPOCH: i16 = 3;
-const INIT_STABLE: i16 = 5;
+pub(super) const INIT_STABLE: i16 = 5;
 
 /// How long a request is retried.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -110,7 +110,7 @@ impl TxnProducer {
     }
 
     /// Sends a request until the node is not busy. `read` returns a response's error code, and fills the operation in.
-    async fn ask<R: ApiRequest + Clone>(
+    async fn ask<R: ApiRequest<Response: 'static> + Clone>(
         &self,
         client: &mut Client,
         node: Node,
@@ -144,7 +144,7 @@ impl TxnProducer {
         }
     }
 
-    async fn ask_coordinator<R: ApiRequest + Clone>(
+    async fn ask_coordinator<R: ApiRequest<Response: 'static> + Clone>(
         &mut self,
         client: &mut Client,
         request: (R, i16),

@@ -220,6 +220,11 @@ impl Attempt {
         self.roles.ok_or(End::NotDrawn("three voters"))
     }
 
+    /// Whether an earlier attempt has failed.
+    pub(in crate::workload) fn is_repeated(&self) -> bool {
+        self.is_repeated
+    }
+
     /// The node that is cut off now.
     pub(in crate::workload) fn isolated(&self) -> Option<Node> {
         self.roles.filter(|_| *self.stage.borrow() == Stage::Isolated).map(|roles| roles.isolated)
@@ -320,6 +325,20 @@ pub(in crate::workload) fn sorted<T: Ord>(all: impl IntoIterator<Item = T>) -> V
     let mut all: Vec<T> = all.into_iter().collect();
     all.sort();
     all
+}
+
+/// Runs steps at once, until all have ended or one has failed.
+pub(in crate::workload) async fn together<T>(steps: Vec<impl Future<Output = Step<T>>>) -> Step {
+    let mut steps = Vec::from_iter(steps.into_iter().map(Box::pin));
+    poll_fn(|context| {
+        for mut step in std::mem::take(&mut steps) {
+            if step.as_mut().poll(context)?.is_pending() {
+                steps.push(step);
+            }
+        }
+        if steps.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+    })
+    .await
 }
 
 pub(in crate::workload) async fn sleep_ms(time: u64) {

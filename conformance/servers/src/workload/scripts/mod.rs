@@ -17,7 +17,9 @@ use tokio::time::Instant;
 use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload};
 use attempt::Progress;
-pub(super) use attempt::{Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
+pub(super) use attempt::{
+    Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
+};
 
 /// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
 const WRONG_AT_ONE_STEP: usize = 3;

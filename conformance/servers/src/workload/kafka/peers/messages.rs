@@ -59,7 +59,7 @@ impl fmt::Display for Reply {
     }
 }
 
-pub(super) trait QuorumRequest: ApiRequest + Clone {
+pub(super) trait QuorumRequest: ApiRequest<Response: 'static> + Clone {
     fn reply(response: Self::Response) -> Reply;
 }
 

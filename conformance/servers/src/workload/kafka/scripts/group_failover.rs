@@ -1,7 +1,10 @@
 //! Scripts about group coordinators whose writes fail, or which lose their partitions and get them back.
 
+use std::time::Duration;
+
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
+use tokio::time::{Instant, sleep_until};
 
 use super::consumer_groups::Consumer;
 use super::groups::Member;
@@ -9,13 +12,19 @@ use super::requests::Request;
 use super::script::{LONG_MS, Script};
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, wrong};
 
 /// The stages in which a [moving group](Script::moving_group) has a new coordinator.
 pub(super) const TERMS: [Stage; 4] = [Stage::Healthy, Stage::Isolated, Stage::Rejoined, Stage::Restarted];
 
 /// More than the default of `message.max.bytes`.
 pub(super) const OVERSIZE: usize = 1_100_000;
+
+/// The pause between two requests to a coordinator that is cut off.
+const RETRY_MS: u64 = 200;
+
+/// By then a write has timed out and was retried, unless its timeout is above the default of `offsets.commit.timeout.ms`.
+pub(super) const RETRIED: Duration = Duration::from_millis(5000 + 2 * RETRY_MS);
 
 impl Script {
     /// Another group with an offset. If a coordinator will be cut off, it is this group's.
@@ -74,18 +83,24 @@ impl Script {
         // The first is given up soon, so that the second finds its write in flight.
         let mut wait_ms = 300;
         while self.attempt.isolated().is_some() {
-            if let Some((ErrorCode::NONE, part)) = self.once(node, request.clone(), wait_ms).await? {
-                return Ok(Some(part));
+            match self.once(node, request.clone(), wait_ms).await? {
+                Some((ErrorCode::NONE, part)) => return Ok(Some(part)),
+                Some((code @ ErrorCode::UNKNOWN_SERVER_ERROR, _)) => {
+                    let step = format!("{:?} at a coordinator that is cut off", R::API_KEY);
+                    return Err(wrong(&step, &format_args!("{code}"), &format_args!("another error")));
+                }
+                _ => {}
             }
             wait_ms = LONG_MS;
-            sleep_ms(400).await;
+            sleep_ms(RETRY_MS).await;
         }
         let (code, part) = self.ask("a retry", request, ErrorCode::NONE).await?;
         Ok((code == ErrorCode::NONE).then_some(part))
     }
 }
 
-/// Each kind of write waits at a coordinator that is cut off. All get a response, and what succeeds lasts.
+/// Each kind of write waits at a coordinator that is cut off, times out, and is retried there. All get a response, and what
+/// succeeds lasts.
 pub(super) async fn deposed_group_coordinator(s: &mut Script) -> Step {
     let node = s.attempt.roles()?.isolated;
     s.create_partitions(2).await?;
@@ -110,7 +125,7 @@ pub(super) async fn deposed_group_coordinator(s: &mut Script) -> Step {
     consumer.join.rack_id = Some("another".into());
 
     s.await_stage(Stage::Isolated).await?;
-    let mut reader = committed.fork();
+    let (mut reader, retried) = (committed.fork(), Instant::now() + RETRIED);
     let (sync, join, ..) = tokio::try_join!(
         assigned.insist(node, leader.sync(&[&leader, &second])),
         replaced.insist(node, successor),
@@ -129,11 +144,14 @@ pub(super) async fn deposed_group_coordinator(s: &mut Script) -> Step {
                 false,
             )?;
             s.await_takeover().await?;
-            for is_stable in [false, true] {
-                if let Some((ErrorCode::NONE, all)) =
-                    reader.once(node, reader.fetch_offset(is_stable), 300).await?
-                {
-                    same("the offset while a commit waits", all.first().map(|it| it.1), Some(1))?;
+            for time in [Instant::now(), retried] {
+                sleep_until(time).await;
+                for is_stable in [false, true] {
+                    if let Some((ErrorCode::NONE, all)) =
+                        reader.once(node, reader.fetch_offset(is_stable), 200).await?
+                    {
+                        same("the offset while a commit waits", all.first().map(|it| it.1), Some(1))?;
+                    }
                 }
             }
             s.await_stage(Stage::Rejoined).await

@@ -2,6 +2,7 @@
 
 mod adding_replicas;
 mod admin_results;
+mod bursts;
 mod cleaner_passes;
 mod cleanup;
 mod cluster;
@@ -40,6 +41,8 @@ mod moves;
 mod odd_reads;
 mod offsets;
 mod own_settings;
+mod pairs;
+mod producer_limits;
 mod producer_snapshots;
 mod producer_states;
 mod purgatory;
@@ -81,6 +84,7 @@ use crate::workload::nemesis::RECOVERY;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 pub(super) use cluster::BROKER;
+pub(super) use requests::Request;
 use script::Script;
 pub(super) use topics::{DELETE, SET};
 
@@ -171,6 +175,7 @@ impl Scripted for Kafka {
         GROUPS => offsets::{commits, offset_expiry, random_offsets, recreated_offsets};
         GROUPS => group_failover::{deposed_group_coordinator, refused_group_writes, inherited_groups};
         GROUPS => slow_coordinators::{late_assignment, queued_offsets, queued_deletion};
+        GROUPS => pairs::{offset_pairs};
         GROUPS => group_joins::{full_classic_group, repeated_requests, absent_instances};
         GROUPS => group_refusals::{invalid_group_requests, wrong_group_coordinator, unreadable_subscription};
         GROUPS => group_responses::{classic_versions, consumer_fields, subscription_versions, offset_lists};
@@ -192,6 +197,10 @@ impl Scripted for Kafka {
         TRANSACTIONS => reloads::{reloaded_transactions};
         TRANSACTIONS => transaction_clocks::{inherited_timeouts, renewed_producer};
         TRANSACTIONS => transaction_failover::{deposed_transaction_coordinator, uncommitted_marker, long_ids};
+        TRANSACTIONS => transaction_races::{unverified_offsets};
+        TRANSACTIONS => pairs::{transaction_pairs};
+        TRANSACTIONS => bursts::{quiet_bursts};
+        TRANSACTIONS => producer_limits::{first_producer, last_epoch};
         TRANSACTIONS => transaction_lists::{transaction_lists};
         TRANSACTIONS => transaction_versions::{offset_versions, refused_offsets};
         TRANSACTIONS => transaction_writes::{mixed_producers, misdirected_writes};

@@ -13,7 +13,10 @@ use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Stage, Step, eventually, same};
 
-const REQUESTS_PER_STAGE: usize = 60;
+const REQUESTS_PER_STAGE: usize = 75;
+
+/// A leader takes any producer id. These are the first, one with the same low bits, and the last.
+const IDS: [i64; 3] = [0, 1 << 32, i64::MAX];
 
 /// How many of a producer's batches a leader recognises.
 const REMEMBERED: usize = 5;
@@ -47,14 +50,16 @@ impl Known {
         }
     }
 
-    /// Mostly its own. A producer that has not written begins in epoch 1.
-    fn draw_epoch(&self, rng: &mut Rng) -> i16 {
-        self.epoch.max(1) + [-1, 2].get(rng.usize(..14)).copied().unwrap_or(0)
+    /// Mostly its own. The producer with the last id begins near the last epoch, and the others in epoch 1.
+    fn draw_epoch(&self, rng: &mut Rng, id: i64) -> i16 {
+        let first = if id == i64::MAX { i16::MAX - 4 } else { 1 };
+        self.epoch.max(first).saturating_add([-1, 2].get(rng.usize(..14)).copied().unwrap_or(0))
     }
 
     /// Sends its next batch, a retry, or one that differs from either by a record. Returns the log's new end.
     async fn write(&mut self, s: &mut Script, rng: &mut Rng, id: i64, end: i64) -> Step<i64> {
-        let (epoch, recent) = (self.draw_epoch(rng), self.batches.iter().rev().nth(rng.usize(..=REMEMBERED)));
+        let (epoch, recent) =
+            (self.draw_epoch(rng, id), self.batches.iter().rev().nth(rng.usize(..=REMEMBERED)));
         let next = if epoch == self.epoch { self.next_sequence } else { 0 };
         let (sequence, count) = match (recent, rng.u8(..10)) {
             (Some(&(first, count, _)), 0..=2) => (first, count),
@@ -90,7 +95,7 @@ impl Known {
     /// Sends a marker, and compares its batch. Returns the log's new end.
     async fn mark(&mut self, s: &mut Script, rng: &mut Rng, id: i64, end: i64) -> Step<i64> {
         let (epoch, coordinator_epoch) =
-            (self.draw_epoch(rng), self.coordinator_epoch.max(1) + rng.i32(-1..=1));
+            (self.draw_epoch(rng, id), self.coordinator_epoch.max(1) + rng.i32(-1..=1));
         let (mut request, is_commit) = (s.abort_marker((id, epoch), coordinator_epoch), rng.bool());
         request.markers[0].transaction_result = is_commit;
         if epoch < self.epoch {
@@ -140,8 +145,7 @@ async fn compare(s: &mut Script, all: &BTreeMap<i64, Known>) -> Step {
 pub(super) async fn random_producers(s: &mut Script) -> Step {
     let (mut rng, nodes) = (s.client.rng.fork(), s.client.shared.context.nodes());
     s.create_segmented_on(Some(&nodes[..1]), &[("internal.segment.bytes", "8000")]).await?;
-    let ids = [s.producer_id().await?, s.producer_id().await?];
-    let (mut all, mut end) = (BTreeMap::from(ids.map(|id| (id, Known::NEW))), 0);
+    let (mut all, mut end) = (BTreeMap::from(IDS.map(|id| (id, Known::NEW))), 0);
     for stage in [Stage::Healthy, Stage::Rejoined, Stage::Restarted] {
         s.await_stage(stage).await?;
         if stage == Stage::Rejoined {
@@ -150,7 +154,7 @@ pub(super) async fn random_producers(s: &mut Script) -> Step {
         all.values_mut().for_each(|it| it.certain = it.certain.min(1));
         compare(s, &all).await?;
         for _ in 0..REQUESTS_PER_STAGE {
-            let id = ids[rng.usize(..ids.len())];
+            let id = IDS[rng.usize(..IDS.len())];
             let known = all.entry(id).or_insert(Known::NEW);
             end = match rng.u8(..5) {
                 0 => known.mark(s, &mut rng, id, end).await?,
@@ -168,7 +172,7 @@ pub(super) async fn random_producers(s: &mut Script) -> Step {
             .await?;
     }
     eventually!(s, "the producers that have not expired", s.producers().await?, Vec::new());
-    for (id, offset) in ids.into_iter().zip(end + 2..) {
+    for (id, offset) in IDS.into_iter().zip(end + IDS.len() as i64..) {
         s.append(s.produce(from(id, 0, 7, now())), offset).await?;
     }
     Ok(())

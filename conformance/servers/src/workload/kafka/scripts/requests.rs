@@ -3,7 +3,7 @@
 use highwater_wire::{ApiRequest, ErrorCode, messages as m};
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum To {
+pub(in crate::workload::kafka) enum To {
     Any,
     Leader,
     /// The coordinator of the script's group, or of its transactional id.
@@ -11,7 +11,9 @@ pub(super) enum To {
     Transaction,
 }
 
-pub(super) trait Request: ApiRequest<Response: Send> + Clone + Send + Sync + 'static {
+pub(in crate::workload::kafka) trait Request:
+    ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static
+{
     const TO: To;
     /// The highest version that clients send.
     const HIGHEST: i16;

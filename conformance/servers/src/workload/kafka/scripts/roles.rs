@@ -7,10 +7,10 @@ use highwater_wire::messages::FindCoordinatorRequest;
 use super::script::Script;
 use super::topics::{NO_ROLL_BY_AGE, PREFERRED};
 use crate::workload::kafka::view;
-use crate::workload::scripts::{End, Stage, Step, eventually};
+use crate::workload::scripts::{End, Stage, Step, eventually, wrong};
 
 /// How many names are tried for one with a given coordinator.
-const NAMES_MAX: usize = 30;
+pub(super) const NAMES_MAX: usize = 30;
 
 impl Script {
     /// A node's id in Kafka's protocol.
@@ -73,6 +73,11 @@ impl Script {
         let coordinator_keys = vec![self.name.clone()];
         let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
         Ok(self.ok("a name", request).await?.node_id)
+    }
+
+    pub(super) async fn coordinator(&mut self, key_type: i8) -> Step<Node> {
+        let id = self.coordinator_id(key_type).await?;
+        self.client.node_of(id).ok_or_else(|| wrong("the coordinator", &id, &"a broker"))
     }
 
     /// Takes a name whose group or transactional id has this node as its coordinator.

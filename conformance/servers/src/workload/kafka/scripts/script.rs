@@ -48,7 +48,8 @@ pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
 }
 
 impl Script {
-    pub(super) fn new(client: Client, name: &str, attempt: Attempt) -> Self {
+    pub(super) fn new(mut client: Client, name: &str, attempt: Attempt) -> Self {
+        client.is_script = true;
         let partition = Partition::new(name, 0, Uuid::default(), 0, Policy::Nothing);
         Self {
             client,
@@ -218,6 +219,6 @@ impl Script {
     }
 }
 
-fn is_temporary(code: ErrorCode) -> bool {
+pub(super) fn is_temporary(code: ErrorCode) -> bool {
     code.is_retriable() || code == ErrorCode::CONCURRENT_TRANSACTIONS
 }

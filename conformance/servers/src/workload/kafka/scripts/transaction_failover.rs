@@ -1,7 +1,9 @@
 //! Scripts about what becomes of a transaction's records and markers that are written, but not committed.
 
 use highwater_wire::messages::{DescribeTransactionsRequest, FetchRequest, ProduceRequest};
+use tokio::time::sleep;
 
+use super::group_failover::RETRIED;
 use super::records::decode;
 use super::script::{LONG_MS, Script, needs};
 use super::transactions::Producer;
@@ -9,7 +11,7 @@ use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Stage, Step, eventually, same};
 
-/// Kafka gives a coordinator's write as long as its transaction.
+/// Kafka gives a coordinator's write as long as its transaction. Another broker may give it `request.timeout.ms`.
 const BRIEF_MS: i32 = 900;
 
 /// The most bytes in a transactional id.
@@ -41,7 +43,7 @@ pub(super) async fn deposed_transaction_coordinator(s: &mut Script) -> Step {
         bump.insist(node, bump.init(BRIEF_MS, (producers[3].id, producers[3].epoch))),
         new.insist(node, new.init(BRIEF_MS, (-1, -1))),
         async {
-            s.await_takeover().await?;
+            tokio::join!(s.await_takeover(), sleep(RETRIED)).0?;
             s.await_stage(Stage::Rejoined).await
         }
     )?;

@@ -8,11 +8,13 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DescribeTransactionsRequest, InitProducerIdRequest, WriteTxnMarkersRequest};
 
 use super::requests::Request;
-use super::script::{LONG_MS, Script, needs};
+use super::roles::NAMES_MAX;
+use super::script::{LONG_MS, Script, is_temporary, needs};
 use super::transactions::Producer;
-use crate::workload::kafka::commits::TRANSACTION_KEY;
-use crate::workload::kafka::txn_producer::OLD_PRODUCE;
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted};
+use crate::workload::kafka::commits::{GROUP_KEY, TRANSACTION_KEY};
+use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
+use crate::workload::kafka::view::OFFSETS_TOPIC;
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 
 /// How long a node that is cut off gets to confirm what it must not.
 const BRIEF_MS: i32 = 200;
@@ -154,6 +156,50 @@ pub(super) async fn late_verification(s: &mut Script) -> Step {
         let (aborted, denied) = tokio::join!(abort, writer.is_denied(step, leader, write, LONG_MS));
         aborted.and(denied)?;
         s.assert_no_transaction(step, &producer).await?;
+    }
+    Ok(())
+}
+
+/// The verification of a commit fails between two coordinators. The commit must get an error that producers retry.
+pub(super) async fn unverified_offsets(s: &mut Script) -> Step {
+    s.needs_transactions()?;
+    s.create_group(1).await?;
+    s.await_stage(Stage::Quiet).await?;
+    let (node, mut names) = (s.coordinator(GROUP_KEY).await?, 0..NAMES_MAX);
+    let mut own = loop {
+        let number = names.next().ok_or(End::NotDrawn("coordinators on two brokers"))?;
+        let mut own = s.other(&number.to_string());
+        if own.transaction_coordinator().await? != node {
+            break own;
+        }
+    };
+    let (mut producer, mut offset) = (Producer::new(&mut own, false, LONG_MS).await?, 1);
+    for is_version_2 in [false, true] {
+        producer.is_version_2 = is_version_2;
+        if !is_version_2 {
+            own.ok("a group", producer.add_group(&own)).await?;
+        }
+        for action in ["drop", "error NOT_COORDINATOR", "error COORDINATOR_NOT_AVAILABLE"] {
+            let request = format!("AddPartitionsToTxn request from n{node} topic={OFFSETS_TOPIC}");
+            let rule = s.attempt.add_rule(&format!("{action} all {request}"))?;
+            s.version = (!is_version_2).then_some(OLD_END);
+            match s.once(node, producer.commit(&own, 99), LONG_MS).await? {
+                Some((ErrorCode::NONE, ())) => {
+                    needs_match(rule.matches().await)?;
+                    return Err(wrong(&format!("a commit after {action}"), &"success", &"an error"));
+                }
+                Some((code, ())) => {
+                    same(&format!("whether {code} is retriable after {action}"), is_temporary(code), true)?
+                }
+                None => s.attempt.disturb(),
+            }
+        }
+        offset += 1;
+        s.version = (!is_version_2).then_some(OLD_END);
+        s.ok("a retry", producer.commit(&own, offset)).await?;
+        producer.end(&mut own, true).await?;
+        own.await_state("CompleteCommit").await?;
+        same("the offsets after a retry", s.offsets().await?, vec![offset])?;
     }
     Ok(())
 }

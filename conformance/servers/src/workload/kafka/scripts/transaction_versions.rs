@@ -1,9 +1,9 @@
 //! Scripts that commit offsets in transactions, in each version and with entries that are refused.
 
+use highwater_wire::messages::TxnOffsetCommitRequest;
 use highwater_wire::messages::txn_offset_commit::request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use highwater_wire::messages::{AddOffsetsToTxnRequest, TxnOffsetCommitRequest};
 use highwater_wire::{ErrorCode, Str};
 
 use super::script::{LONG_MS, Script};
@@ -30,14 +30,8 @@ pub(super) async fn offset_versions(s: &mut Script) -> Step {
         let (step, offset) = (&format!("version {version}"), 10 + i64::from(version));
         s.partition.index = version.into();
         if version < BUMPING {
-            let add = AddOffsetsToTxnRequest {
-                transactional_id: s.name.clone(),
-                producer_id: producer.id,
-                producer_epoch: producer.epoch,
-                group_id: s.name.clone(),
-            };
             s.version = Some(version);
-            s.ok(step, add).await?;
+            s.ok(step, producer.add_group(s)).await?;
         }
         s.version = Some(version);
         s.ok(step, producer.commit(s, offset)).await?;

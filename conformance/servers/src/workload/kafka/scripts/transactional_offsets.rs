@@ -1,6 +1,6 @@
 //! Scripts about offsets that transactions commit (KIP-447).
 
-use highwater_wire::messages::{AddOffsetsToTxnRequest, OffsetCommitRequest, TxnOffsetCommitRequest};
+use highwater_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use highwater_wire::{ErrorCode, Str};
 
 use super::groups::Member;
@@ -148,13 +148,7 @@ pub(super) async fn pending_offsets(s: &mut Script) -> Step {
     s.ok("no member", first.commit(s, 4)).await?;
     s.version = Some(OLD_END);
     s.gets("a group that was not added", second.commit(&other, 5), ErrorCode::TRANSACTION_ABORTABLE).await?;
-    let add = AddOffsetsToTxnRequest {
-        transactional_id: other.name.clone(),
-        producer_id: second.id,
-        producer_epoch: second.epoch,
-        group_id: s.name.clone(),
-    };
-    other.ok("a group", add).await?;
+    other.ok("a group", second.add_group(&other)).await?;
     for index in [0, 1] {
         (other.partition.index, s.version) = (index, Some(OLD_END));
         s.ok("an offset", second.commit(&other, 5)).await?;

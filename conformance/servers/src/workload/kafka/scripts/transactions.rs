@@ -12,9 +12,9 @@ use highwater_wire::messages::txn_offset_commit::request::{
 };
 use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::messages::{
-    AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, InitProducerIdRequest,
-    ListOffsetsRequest, ListTransactionsRequest, ProduceRequest, TxnOffsetCommitRequest,
-    WriteTxnMarkersRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
+    InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest, ProduceRequest,
+    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
@@ -25,7 +25,7 @@ use crate::client::now;
 use crate::workload::kafka::TRANSACTION_REPLICAS;
 use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
-use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
 pub(super) const OPPOSITE: &str = "the opposite decision";
 
@@ -61,6 +61,16 @@ impl Producer {
                 partitions: vec![s.partition.index],
             }],
             ..Default::default()
+        }
+    }
+
+    /// Adds the group that is named after the topic.
+    pub(super) fn add_group(&self, s: &Script) -> AddOffsetsToTxnRequest {
+        AddOffsetsToTxnRequest {
+            transactional_id: s.name.clone(),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            group_id: s.partition.name.clone(),
         }
     }
 
@@ -156,8 +166,7 @@ impl Script {
     }
 
     pub(super) async fn transaction_coordinator(&mut self) -> Step<Node> {
-        let id = self.coordinator_id(TRANSACTION_KEY).await?;
-        self.client.node_of(id).ok_or_else(|| wrong("the coordinator", &id, &"a broker"))
+        self.coordinator(TRANSACTION_KEY).await
     }
 
     pub(super) fn abort_marker(
