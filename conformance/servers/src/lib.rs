@@ -62,6 +62,7 @@ mod nodes;
 mod offers;
 mod probe;
 mod product;
+mod proxy_ports;
 mod ready;
 mod records;
 mod running;

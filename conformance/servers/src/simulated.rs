@@ -23,6 +23,7 @@ use tokio::time::{sleep, timeout};
 use crate::Launch;
 use crate::faults::Injection;
 use crate::launch::scope::{Layout, ProcessRef, Scope, Site};
+use crate::proxy_ports::ProxyPorts;
 use crate::workload::{self, Clusters};
 
 /// How long it takes until all nodes know that all serve.
@@ -89,6 +90,7 @@ pub(crate) struct SimulatedNodes {
     running: BTreeMap<i32, Running>,
     links: Links,
     pub(crate) messages: Messages,
+    pub(crate) proxies: ProxyPorts,
 }
 
 struct Running {
@@ -109,9 +111,16 @@ impl SimulatedNodes {
         let mut layout = Layout::default();
         layout.settings = settings.clone().into_iter().chain(servers.settings.clone()).collect();
         layout.non_voters = non_voters.to_vec();
-        let (disks, running, links) = Default::default();
-        let mut nodes =
-            Self { servers: servers.clone(), layout, disks, running, links, messages: Messages::new(ids) };
+        let (disks, running, links, proxies) = Default::default();
+        let mut nodes = Self {
+            servers: servers.clone(),
+            layout,
+            disks,
+            running,
+            links,
+            messages: Messages::new(ids),
+            proxies,
+        };
         ids.iter().try_for_each(|id| nodes.add_site(*id)).map_err(broken)?;
         ids.iter().try_for_each(|id| nodes.start(*id)).map_err(broken)?;
         let within = servers.launch.node.ready_timeout.0;
@@ -136,7 +145,9 @@ impl SimulatedNodes {
             let (from, talk) = (Sender::Owner(Owners::default()), TrafficKind::Brokers);
             let route = Route { from, to: id, target: (ip, port).into(), talk };
             let listener = TcpListener::bind(&site.host, proxy, u32::MAX)?;
-            highwater_net::spawn(self.messages.clone().serve_on(listener, route, self.links.clone()));
+            let task =
+                highwater_net::spawn(self.messages.clone().serve_on(listener, route, self.links.clone()));
+            self.proxies.add(id, name, (&site.host, proxy), task.abort_handle());
         }
         self.layout.sites.insert(ProcessRef::Node(id), site);
         Ok(())

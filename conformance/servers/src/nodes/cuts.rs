@@ -10,8 +10,10 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::proxy::{Owners, Route, Sender};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
+use tokio::task::AbortHandle;
 
 use crate::launch::scope::{Format, Layout};
+use crate::proxy_ports::ProxyPorts;
 
 /// The id that stands for all services at one end of a link.
 const SERVICES: i32 = 0;
@@ -22,6 +24,7 @@ pub(super) struct Cuts {
     links: Links,
     pub(super) owners: Owners,
     pub(super) messages: Messages,
+    pub(super) ports: ProxyPorts,
     // Dropped before the network.
     _proxies: Runtime,
     pub(super) network: Option<Network>,
@@ -39,25 +42,26 @@ impl Cuts {
         if layout.format != Format::Static {
             messages.allow_voter_changes();
         }
-        let open =
-            |listen: (&str, u16), from: Sender, to: i32, (host, port): (&str, u16)| -> io::Result<()> {
-                let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
-                let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
-                    io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
-                })?;
-                runtime.spawn(messages.clone().serve(
-                    listener,
-                    Route { from, to, target, talk: TrafficKind::Brokers },
-                    links.clone(),
-                ));
-                Ok(())
-            };
+        let open = |listen: (&str, u16),
+                    from: Sender,
+                    to: i32,
+                    (host, port): (&str, u16)|
+         -> io::Result<AbortHandle> {
+            let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
+            let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
+                io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
+            })?;
+            let route = Route { from, to, target, talk: TrafficKind::Brokers };
+            Ok(runtime.spawn(messages.clone().serve(listener, route, links.clone())).abort_handle())
+        };
+        let mut ports = ProxyPorts::default();
         for (id, site) in layout.nodes() {
             for (name, &port) in &site.ports {
                 let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));
                 let by_host = site.proxy_host.as_deref().map(|host| (host, port));
                 for listen in by_port.into_iter().chain(by_host) {
-                    open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
+                    let task = open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
+                    ports.add(id, name, listen, task);
                 }
             }
         }
@@ -66,7 +70,7 @@ impl Cuts {
                 open((&site.host, proxy), Sender::Node(*id), SERVICES, (&site.host, site.ports[name]))?;
             }
         }
-        Ok(Self { ids, links, owners, messages, _proxies: runtime, network })
+        Ok(Self { ids, links, owners, messages, ports, _proxies: runtime, network })
     }
 
     /// The cut links between nodes.

@@ -241,6 +241,11 @@ impl Nodes {
         self.cuts.is_some()
     }
 
+    /// See [`ProxyPorts::close`](crate::proxy_ports::ProxyPorts::close).
+    pub(crate) fn close_proxies(&self, id: i32, name: &str) -> Vec<(String, u16)> {
+        self.cuts.iter().flat_map(|cuts| cuts.ports.close(id, name)).collect()
+    }
+
     /// The messages that pass the proxies, if links are cut by proxies.
     pub(crate) fn messages(&self) -> Option<Messages> {
         self.cuts.as_ref().filter(|cuts| cuts.network.is_none()).map(|cuts| cuts.messages.clone())

@@ -272,6 +272,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.nodes.as_ref()?.port(node, name)
     }
 
+    /// See [`ProxyPorts::close`](crate::proxy_ports::ProxyPorts::close).
+    pub(super) fn close_proxies(&self, node: Node, name: &str) -> Vec<(String, u16)> {
+        self.nodes.iter().flat_map(|nodes| nodes.close_proxies(node, name)).collect()
+    }
+
     /// Whether the nodes' messages pass through proxies.
     pub(super) fn has_proxies(&self) -> bool {
         self.messages.is_some()

@@ -37,6 +37,13 @@ impl Servers {
         }
     }
 
+    pub(super) fn close_proxies(&self, node: Node, name: &str) -> Vec<(String, u16)> {
+        match self {
+            Self::Launched(nodes) => nodes.close_proxies(node, name),
+            Self::Simulated(nodes) => nodes.proxies.close(node, name),
+        }
+    }
+
     pub(super) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         match self {
             Self::Launched(nodes) => nodes.inject(node, injection),

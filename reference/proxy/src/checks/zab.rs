@@ -101,13 +101,21 @@ impl Ensemble {
             Kind::Packet(packet::UP_TO_DATE) if link.is_follower => {
                 self.established(findings, epoch, (leader, seen))
             }
+            Kind::Packet(packet::UP_TO_DATE) => {
+                let what = || format!("n{leader} sent the observer n{learner} UPTODATE in epoch {epoch}");
+                self.majority(findings, "zab/sync/13", (epoch, None), (i64::MIN, seen), what);
+            }
+            Kind::Packet(packet::INFORM) if zxid >> 32 == epoch => {
+                let what = || format!("n{leader} informed n{learner} of {zxid:#x}");
+                self.majority(findings, "zab/broadcast/7", (epoch, None), (zxid, seen), what);
+            }
             Kind::Packet(packet::PROPOSAL) => link.proposed(findings, passing, (zxid, seen)),
             Kind::Packet(packet::COMMIT) => {
                 link.committed(findings, passing, (zxid, seen.clone()));
                 // The history of earlier epochs is committed by NEWLEADER.
                 if zxid >> 32 == epoch && link.is_follower {
                     let what = || format!("n{leader} committed {zxid:#x}");
-                    self.majority(findings, "zab/broadcast/4", (epoch, leader), (zxid, seen), what);
+                    self.majority(findings, "zab/broadcast/4", (epoch, Some(leader)), (zxid, seen), what);
                 }
             }
             Kind::Packet(packet::COMMIT_AND_ACTIVATE | packet::INFORM_AND_ACTIVATE) => {
@@ -148,7 +156,7 @@ impl Ensemble {
     fn established(&mut self, findings: &mut Findings, epoch: i64, now: Shown<i32>) {
         let leader = now.0;
         let what = || format!("n{leader} sent UPTODATE in epoch {epoch}");
-        self.majority(findings, "zab/sync/13", (epoch, leader), (i64::MIN, now.1.clone()), what);
+        self.majority(findings, "zab/sync/13", (epoch, Some(leader)), (i64::MIN, now.1.clone()), what);
         if self.epochs.is_remembered(epoch)
             && let Some(known) = self.epochs.get(epoch)
         {
@@ -157,18 +165,20 @@ impl Ensemble {
         }
     }
 
-    /// Checks that a leader and the followers that have acknowledged a zxid are a majority.
+    /// Checks that a leader and the followers that have acknowledged a zxid are a majority. An observer may learn from a
+    /// follower, so its link names no leader, and all acknowledgements of the epoch count.
     fn majority(
         &mut self,
         findings: &mut Findings,
         clause: &'static str,
-        (epoch, leader): (i64, i32),
+        (epoch, leader): (i64, Option<i32>),
         (zxid, seen): Shown,
         what: impl Fn() -> String,
     ) {
         let needed = self.voters.len() / 2;
         let Some(known) = self.epochs.get(epoch).filter(|_| !findings.is_uncounted) else { return };
-        let acks = known.acks.range((leader, i32::MIN)..=(leader, i32::MAX)).map(|(_, ack)| ack);
+        let links = (leader.unwrap_or(i32::MIN), i32::MIN)..=(leader.unwrap_or(i32::MAX), i32::MAX);
+        let acks = known.acks.range(links).map(|(_, ack)| ack);
         let count = acks.clone().filter(|(acknowledged, _)| *acknowledged >= zxid).count();
         findings.check(clause, count >= needed, || {
             let what = format!("{} when {count} followers had acknowledged it and {needed} had to", what());

@@ -279,3 +279,27 @@ fn epoch_is_accepted_once_and_established_by_one_leader_with_a_majority() {
     proxies.join(2, 1, 7, 7).back(&quorum(packet::UP_TO_DATE, -1, &[]));
     proxies.violate(&["zab/log/1", "zab/log/1", "zab/safety/4", "zab/discovery/4", "zab/sync/13"]);
 }
+
+#[test]
+fn observer_serves_only_what_a_majority_has_acknowledged() {
+    let proxies = Proxies::new();
+    let observe = |server| {
+        let mut ends = proxies.connect(server);
+        let info = encode(&LearnerInfo { server_id: 2, protocol_version: 0x1_0000, config_version: 0 });
+        ends.there(&quorum(packet::OBSERVER_INFO, 0, &info));
+        ends.back(&quorum(packet::LEADER_INFO, 1 << 32, &[0, 1, 0, 0]));
+        ends.back(&quorum(packet::UP_TO_DATE, -1, &[]));
+        ends
+    };
+    let mut follower = proxies.join(1, 3, 0, 1);
+    observe(3);
+    proxies.violate(&["zab/sync/13"]);
+    follower.there(&quorum(packet::ACK, 1 << 32, &[]));
+    follower.there(&quorum(packet::ACK, (1 << 32) + 1, &[]));
+    // It may learn from a follower.
+    let mut observer = observe(1);
+    observer.packet_back(packet::INFORM, 1);
+    proxies.violate(&["zab/sync/13"]);
+    observer.packet_back(packet::INFORM, 2);
+    proxies.violate(&["zab/sync/13", "zab/broadcast/7"]);
+}

@@ -111,8 +111,10 @@ impl ZooKeeper {
     }
 
     /// Lets megabytes of writes commit at once. Each server must then have them, although no later write follows.
-    async fn commit_at_once(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        let Some(leader) = self.leaders().into_values().next() else { return Ok(()) };
+    async fn commit_at_once(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+        let Some(leader) = self.leaders().into_values().next() else {
+            return Ok(Err("no server said that it leads".to_owned()));
+        };
         let mut path = String::new();
         let messages = nemesis.messages();
         let held =
@@ -137,7 +139,7 @@ impl ZooKeeper {
             let read = async || self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
             nemesis.until(&format!("n{node} to serve the last writes"), read).await?;
         }
-        Ok(())
+        Ok(Ok(()))
     }
 
     /// A learner's link has more committed writes to carry than its buffers hold. A sync there must wait for them all.
@@ -233,7 +235,8 @@ impl ZooKeeper {
         self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
             self.fill_buffers(nemesis).await?;
-            self.commit_at_once(nemesis).await?;
+            let committed = self.commit_at_once(nemesis).await?;
+            self.context.statuses.record_sequence("commit-at-once", committed.err());
             let synced = self.sync_behind_backlog(nemesis).await?;
             self.context.statuses.record_sequence("sync-behind-backlog", synced.err());
             self.commit_bursts(nemesis).await?;

@@ -1,5 +1,6 @@
 //! Crowds of connections and of sessions. They would disturb the scripts, so they come after them, in the ensembles that finish early.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
@@ -13,7 +14,7 @@ use super::ending::EXPIRES;
 use super::requests::{on, sync};
 use super::scripts::{CURRENT, SESSIONS};
 use super::session::Session;
-use super::{CONNECTIONS, CONNECTIONS_MAX, Completed, Nemesis, Stop, Workload, ZooKeeper};
+use super::{ALL_CONNECTIONS, CONNECTIONS, CONNECTIONS_MAX, Completed, Nemesis, Stop, Workload, ZooKeeper};
 
 /// How many sessions expire together, and how many clients open them.
 const CROWD: usize = 1200;
@@ -25,25 +26,40 @@ const TIMEOUT: Duration = Duration::from_secs(6);
 impl ZooKeeper {
     pub(super) async fn try_limits(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         let (statuses, nodes) = (self.context.statuses.clone(), nemesis.all());
-        let lack = match self.requests.layout.release >= CURRENT {
-            true => (nodes.len() > 2).then_some("an ensemble of one or two servers is needed"),
-            false => Some("the servers do not report 3.9 or later"),
+        let can_play = |sizes: RangeInclusive<usize>, what| match self.requests.layout.release >= CURRENT {
+            true if sizes.contains(&nodes.len()) => Ok(()),
+            true => Err(format!("an ensemble of {what} is needed")),
+            false => Err("the servers do not report 3.9 or later".to_owned()),
         };
-        let [limited, expired] = match lack {
-            Some(lack) => [Err(lack.to_owned()), Err(lack.to_owned())],
-            None => {
-                [self.fill_connections(nemesis, nodes[0]).await?, self.expire_crowd(nemesis, nodes[0]).await?]
+        for (name, key, mut played) in [
+            ("connection-limit", CONNECTIONS, can_play(1..=1, "one server")),
+            ("total-connection-limit", ALL_CONNECTIONS, can_play(2..=2, "two servers")),
+        ] {
+            if played.is_ok() {
+                played = self.fill_connections(nemesis, nodes[0], key).await?;
             }
+            statuses.record_sequence(name, played.err());
+        }
+        let expired = match can_play(1..=2, "one or two servers") {
+            Ok(()) => self.expire_crowd(nemesis, nodes[0]).await?,
+            lack => lack,
         };
-        statuses.record_sequence("connection-limit", limited.err());
         statuses.record_sequence("mass-expiry", expired.err());
         Ok(())
     }
 
-    /// A server admits an address up to its limit, and again once those connections have ended.
-    async fn fill_connections(&self, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<Completed, Stop> {
-        if !self.context.settings.contains_key(CONNECTIONS) {
-            return Ok(Err(format!("the launch file does not pass {CONNECTIONS} on")));
+    /// A server admits connections up to the limit with this key, and again once they have ended.
+    async fn fill_connections(
+        &self,
+        nemesis: &mut Nemesis<'_, Op>,
+        node: Node,
+        key: &str,
+    ) -> Result<Completed, Stop> {
+        // By default an address has a lower limit.
+        if let Some(key) =
+            [CONNECTIONS, key].into_iter().find(|key| !self.context.settings.contains_key(*key))
+        {
+            return Ok(Err(format!("the launch file does not pass {key} on")));
         }
         let address = &self.context.addresses[&node];
         // ZooKeeper counts a connection a moment after it has accepted it, so the limit is not exact.
@@ -64,8 +80,7 @@ impl ZooKeeper {
                     _ => Ok(()),
                 }
             };
-            let what =
-                format!("n{node} to apply {CONNECTIONS}={CONNECTIONS_MAX} with {count} connections open");
+            let what = format!("n{node} to apply {key}={CONNECTIONS_MAX} with {count} connections open");
             nemesis.require(SESSIONS, &what, attempt).await?;
         }
         Ok(Ok(()))

@@ -50,8 +50,11 @@ const CLOSING: Duration = Duration::from_secs(30);
 /// The smallest `snapCount` that is drawn.
 const FEWEST_TRANSACTIONS: &str = "150";
 
-/// Far more than the clients have open at once, and far fewer than they open.
+/// The limits on connections from one address, and from all. The suite has one address, so an ensemble gets only one of them.
 const CONNECTIONS: &str = "maxClientCnxns";
+const ALL_CONNECTIONS: &str = "maxCnxns";
+
+/// Far more than the clients have open at once, and far fewer than they open.
 const CONNECTIONS_MAX: usize = 300;
 
 const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
@@ -147,6 +150,9 @@ impl Workload for ZooKeeper {
             (CONNECTIONS, &[&connections]),
         ];
         let mut drawn = BTreeMap::from(choices.map(|(key, values)| (key, values[rng.usize(..values.len())])));
+        if nodes == 2 {
+            drawn.extend([(CONNECTIONS, "0"), (ALL_CONNECTIONS, &connections)]);
+        }
         // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
         if drawn["snapCount"] == FEWEST_TRANSACTIONS {
             drawn.insert(PURGE_INTERVAL, "1");

@@ -42,10 +42,14 @@ impl ZooKeeper {
         for (is_first, is_idle) in [(false, false), (true, false), (false, true), (true, true)] {
             self.lose_tail(nemesis, is_first, is_idle).await?;
         }
+        let not_drawn = || Some("no ensemble drew it".to_owned());
         if self.requests.one_in(4) {
+            statuses.record_sequence("slow-synchronisation", not_drawn());
             statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
             return Ok(USUAL_CHANGES + SILENT_CHANGES);
         }
+        statuses.record_sequence("paused-new-leader", not_drawn());
+        statuses.record_sequence("slow-synchronisation", None);
         self.synchronise_slowly(nemesis).await?;
         Ok(USUAL_CHANGES)
     }
@@ -91,7 +95,8 @@ impl ZooKeeper {
     }
 
     /// A leader loses its uncommitted writes while it runs, logs others, and restarts. If they were the first of its epoch, it
-    /// gets a snapshot, and otherwise it truncates. If its successor `is_idle`, that one is lost before its first write.
+    /// gets a snapshot, and otherwise it truncates. If its successor `is_idle`, that one is lost before its first write,
+    /// and the old leader may also restart before any.
     async fn lose_tail(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
@@ -131,6 +136,12 @@ impl ZooKeeper {
                 nemesis.until(&format!("n{leader} to rejoin"), async || self.leader_of(&all).await).await?;
             nemesis.kill(&[successor])?;
             let left = nemesis.others(successor);
+            if successor != leader && self.requests.rng.bool() {
+                let is_elected = async || self.leader_of(&left).await;
+                nemesis.require(FAILS_OVER, &format!("a leader without n{successor}"), is_elected).await?;
+                nemesis.kill(&[leader])?;
+                nemesis.start(&[leader])?;
+            }
             self.require_service(nemesis, &left, 1).await?;
         } else {
             self.require_service(nemesis, &others, 1).await?;

@@ -6,8 +6,11 @@ use highwater_jute::quorum::{LearnerInfo, packet};
 use highwater_net::TcpStream;
 use tokio::time::{Instant, sleep};
 
+use super::commits::Learners;
 use super::wire::{Link, PATIENCE, QUIET, Vote};
 use super::{LEADER, Peers, Played, SERVER, address, narrow, same, widen};
+use crate::workload::Completed;
+use crate::workload::zookeeper::connection::Report;
 
 /// Zab 1.0.
 const PROTOCOL: i32 = 0x1_0000;
@@ -85,97 +88,124 @@ impl Peers {
     }
 
     /// These peers join, and only the last completes a quorum. [`LEADER`] has accepted the given epoch. Returns their links.
-    async fn discover(&mut self, peers: &[Node], accepted: i64) -> Played<Vec<Link>> {
+    /// One that is named twice in a row connects again, and leaves its first connection open.
+    async fn discover(&mut self, peers: &[Node], accepted: i64) -> Played<Vec<(Node, Link)>> {
         let mut proposed = accepted.max(*self.accepted.start()) + 1..=accepted.max(*self.accepted.end()) + 1;
         widen(&mut self.accepted, *proposed.end());
-        let mut links: Vec<Link> = Vec::new();
+        let (mut links, mut replaced) = (Vec::<(Node, Link)>::new(), Vec::new());
         for &peer in peers {
-            if let Some(link) = links.last_mut() {
+            if let Some((_, link)) = links.last_mut() {
                 same("whether it waits for a quorum before LEADERINFO", link.is_quiet().await, true)?;
             }
-            links.push(self.introduce(peer, if peer == LEADER { accepted } else { 0 }).await?);
+            replaced.extend(links.pop_if(|(last, _)| *last == peer));
+            links.push((peer, self.introduce(peer, if peer == LEADER { accepted } else { 0 }).await?));
         }
-        for link in &mut links {
+        for (_, link) in &mut links {
             let (zxid, _) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
             narrow("the epoch that it proposes", &mut proposed, zxid >> 32)?;
         }
+        drop(replaced);
         self.accepted = proposed;
         Ok(links)
     }
 
-    /// The asker joins once there is an epoch, and acknowledges it with this history.
-    async fn join(&mut self, current: i64, zxid: i64) -> Played<Link> {
-        let mut link = self.introduce(self.asker, 0).await?;
+    /// A peer joins once there is an epoch, and acknowledges it with this history.
+    pub(super) async fn join(&mut self, peer: Node, current: i64, zxid: i64) -> Played<Link> {
+        let mut link = self.introduce(peer, 0).await?;
         let (proposed, _) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
         same("the epoch for a late learner", proposed >> 32, *self.accepted.start())?;
         link.acknowledge_epoch(current, zxid).await.map(|()| link)
     }
 
-    /// Neither an observer counts, nor a learner that had accepted the epoch before, nor one that is ahead of the leader.
+    /// Neither an observer counts, nor a follower's second connection, nor a learner that had accepted the epoch before, nor one
+    /// that is ahead of the leader.
     pub(super) async fn withhold_quorum(&mut self) -> Played {
         let own = self.elect().await?;
-        let peers: Vec<Node> = self.observer.into_iter().chain(self.supporters()).collect();
+        let twice = self.repeater().map(|_| LEADER);
+        let peers: Vec<Node> = self.observer.into_iter().chain(twice).chain(self.supporters()).collect();
         let mut links = self.discover(&peers, self.accepted.end() + 3).await?;
-        for (link, peer) in links.iter_mut().zip(peers) {
-            link.acknowledge_epoch(if peer == LEADER { -1 } else { own.epoch }, own.zxid).await?;
+        for (peer, link) in &mut links {
+            link.acknowledge_epoch(if *peer == LEADER { -1 } else { own.epoch }, own.zxid).await?;
         }
-        same("whether it waits for a quorum after LEADERINFO", links[0].is_quiet().await, true)?;
+        if let Some(peer) = self.repeater() {
+            links.push((peer, self.join(peer, own.epoch, own.zxid).await?));
+        }
+        same("whether it waits for a quorum after LEADERINFO", links[0].1.is_quiet().await, true)?;
         for (current, zxid) in [(own.epoch, own.zxid + 1), (own.epoch + 1, own.zxid - 1)] {
-            let answer = self.join(current, zxid).await?.receive().await?;
+            let answer = self.join(self.asker, current, zxid).await?.receive().await?;
             same("its answer to a learner that is ahead", answer.map(|(kind, ..)| kind), None)?;
         }
         Ok(())
     }
 
-    /// All acknowledge the epoch, and all but [`LEADER`] acknowledge NEWLEADER. An observer does not make up for it.
-    pub(super) async fn withhold_establishment(&mut self) -> Played {
-        let peers: Vec<Node> = self.observer.into_iter().chain(self.supporters()).collect();
-        if peers == [LEADER] {
-            return Ok(());
-        }
+    /// All acknowledge the epoch, and all but [`LEADER`] acknowledge NEWLEADER. Neither an observer makes up for it, nor a second
+    /// connection. Then it does so too.
+    pub(super) async fn withhold_establishment(&mut self, client_address: &str) -> Played<Learners> {
         let own = self.elect().await?;
-        let mut links = self.discover(&peers, 0).await?;
+        let peers: Vec<Node> = self.observer.into_iter().chain(self.supporters()).collect();
+        let mut others = self.discover(&peers, 0).await?;
         let epoch = *self.accepted.end();
         widen(&mut self.current, epoch);
-        for link in &mut links {
+        for (_, link) in &mut others {
             link.acknowledge_epoch(own.epoch, own.zxid).await?;
         }
-        let mut links: Vec<_> = links.iter_mut().zip(peers).filter(|(_, peer)| *peer != LEADER).collect();
-        for (link, _) in &mut links {
-            // The history is its own, so only a leader that always sends snapshots has more to send.
-            if !matches!(link.receive().await?, Some((packet::DIFF, ..))) {
-                return Ok(());
-            }
-            link.expect("NEWLEADER", packet::NEW_LEADER).await?;
+        let (_, mut decisive) = others.remove(usize::from(self.observer.is_some()));
+        decisive.skip_synchronisation().await?;
+        for (_, link) in &mut others {
+            link.skip_synchronisation().await?;
             link.send(packet::ACK, epoch << 32, None).await?;
         }
-        same("whether it waits for a quorum after NEWLEADER", links[0].0.is_quiet().await, true)
+        let mut replaced = None;
+        if let Some(peer) = self.repeater() {
+            let mut link = self.join(peer, own.epoch, own.zxid).await?;
+            link.skip_synchronisation().await?;
+            link.send(packet::ACK, epoch << 32, None).await?;
+            replaced = others.pop();
+            others.push((peer, link));
+        }
+        let watched = others.last_mut().map_or(&mut decisive, |(_, link)| link);
+        same("whether it waits for a quorum after NEWLEADER", watched.is_quiet().await, true)?;
+        let serves = Report::of(client_address).await.is_ok_and(|report| report.is_leader);
+        same("whether it serves without a quorum", serves, false)?;
+        drop(replaced);
+
+        decisive.send(packet::ACK, epoch << 32, None).await?;
+        decisive.begin_serving(epoch).await?;
+        for (_, link) in &mut others {
+            link.begin_serving(epoch).await?;
+        }
+        Ok(Learners { decisive, others })
     }
 
     /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
-    pub(super) async fn ask_for_snapshots(&mut self) -> Played {
+    /// Returns whether each of these could be played.
+    pub(super) async fn ask_for_snapshots(&mut self) -> Played<[Completed; 2]> {
         let own = self.elect().await?;
         let mut links = self.discover(&self.supporters(), 0).await?;
         widen(&mut self.current, *self.accepted.end());
-        for link in &mut links {
+        for (_, link) in &mut links {
             link.acknowledge_epoch(0, 0).await?;
         }
-        let is_first_snapshot = matches!(links[0].receive().await?, Some((packet::SNAP, ..)));
-        let mut second = self.join(0, 0).await?;
-        if is_first_snapshot && matches!(second.receive().await?, Some((packet::SNAP, ..))) {
+        let first = &mut links[0].1;
+        let is_first_snapshot = matches!(first.receive().await?, Some((packet::SNAP, ..)));
+        let mut second = self.join(self.asker, 0, 0).await?;
+        let compared = if is_first_snapshot && matches!(second.receive().await?, Some((packet::SNAP, ..))) {
             let slowly = async {
                 sleep(QUIET).await;
-                links[0].skip_snapshot().await
+                first.skip_snapshot().await
             };
             let (first, second) = tokio::join!(slowly, second.skip_snapshot());
             same("the length of a second snapshot", second?, first?)?;
-        }
+            Ok(())
+        } else {
+            Err("the leader sent empty learners no snapshot".to_owned())
+        };
         // ZooKeeper may report the start of an epoch, which is no transaction.
         if own.zxid as u32 == 0 {
-            return Ok(());
+            return Ok([compared, Err("the leader's last epoch had no transaction".to_owned())]);
         }
-        match self.join(own.epoch, own.zxid + 1).await?.receive().await? {
-            Some((packet::TRUNC | packet::SNAP, zxid, _)) if zxid <= own.zxid => Ok(()),
+        match self.join(self.asker, own.epoch, own.zxid + 1).await?.receive().await? {
+            Some((packet::TRUNC | packet::SNAP, zxid, _)) if zxid <= own.zxid => Ok([compared, Ok(())]),
             other => {
                 Err(format!("a learner that is ahead of {:#x} got {other:x?}, not TRUNC or SNAP", own.zxid))
             }

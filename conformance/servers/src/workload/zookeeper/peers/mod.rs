@@ -1,9 +1,11 @@
 //! The suite plays the peers of one server, so that it meets votes and epochs that faults only rarely bring about.
 //!
-//! It comes last: the other servers are killed for good, and no epoch is established, so nothing commits. Each part begins with a new
-//! round, and is repeated until it holds, since a slow server may give a role up at any step.
+//! It comes last: the other servers are killed for good, and what the server then commits is on its disk alone. Each part begins with a
+//! new round, and is repeated until it holds, since a slow server may give a role up at any step.
 
+mod commits;
 mod epochs;
+mod retries;
 mod votes;
 mod wire;
 
@@ -51,6 +53,10 @@ const ESTABLISHES: Requirement =
     ("zab/sync/13", "that a leader serves only once a quorum of voters has acknowledged NEWLEADER");
 const GIVES_UP: Requirement =
     ("zab/discovery/7", "that a leader waits for a quorum no longer than `initLimit`");
+const COMMITS: Requirement =
+    ("zab/broadcast/4", "that a leader commits only what a quorum of different voters has acknowledged");
+const STEPS_DOWN: Requirement =
+    ("zab/broadcast/6", "that a leader steps down when only a minority of voters follows it");
 const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
 
 type Played<T = ()> = Result<T, String>;
@@ -75,14 +81,14 @@ struct Peers {
 pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     // Older releases have other rules for elections.
     let completed = match workload.requests.layout.release >= CURRENT {
-        true => play(nemesis).await?,
+        true => play(workload, nemesis).await?,
         false => Err("the servers do not report 3.9 or later".to_owned()),
     };
     workload.context.statuses.record_sequence("played-peers", completed.err());
     Ok(())
 }
 
-async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     let (all, voters) = (nemesis.all(), nemesis.voters());
     if voters < 3
         || !nemesis.can(Capability::Processes)
@@ -111,17 +117,15 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     if !nemesis.wait_for(CONTACT, async || peers.new_round().await.is_ok()).await? {
         return Ok(Err("the server that is left did not answer the suite's votes".to_owned()));
     }
-    let restart =
-        |nemesis: &mut Nemesis<'_, Op>| nemesis.kill(&[SERVER]).and_then(|()| nemesis.start(&[SERVER]));
-    let what = |what: &str| format!("n{SERVER}, whose peers the suite plays, to {what}");
+    let record =
+        |name, completed: Completed| workload.context.statuses.record_sequence(name, completed.err());
     nemesis.require(COUNTS_VOTES, &what("keep its vote"), async || peers.send_idle_votes().await).await?;
     nemesis.require(JOINS, &what("join a leader"), async || peers.report_leaders().await).await?;
-    nemesis
+    let [compared, truncated] = nemesis
         .require(SYNCHRONISES, &what("synchronise them"), async || peers.ask_for_snapshots().await)
         .await?;
-    nemesis
-        .require(ESTABLISHES, &what("wait for a quorum"), async || peers.withhold_establishment().await)
-        .await?;
+    record("played-snapshots", compared);
+    record("played-truncation", truncated);
     restart(nemesis)?;
     nemesis.require(ACCEPTS, &what("take new epochs"), async || peers.offer_new_epochs().await).await?;
     restart(nemesis)?;
@@ -129,12 +133,20 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
         .require(KEEPS_EPOCHS, &what("refuse old epochs"), async || peers.offer_old_epochs().await)
         .await?;
     nemesis.require(PROPOSES, &what("propose an epoch"), async || peers.withhold_quorum().await).await?;
-    restart(nemesis)?;
+    // This restarts it.
+    record("played-refusal", peers.refuse_connection(nemesis).await?);
     nemesis
         .require(KEEPS_EPOCHS, &what("keep the epoch that it proposed"), async || {
             peers.offer_old_epochs().await
         })
         .await?;
+    let committed = follow(&mut peers, nemesis, &workload.context.addresses[&SERVER]).await?;
+    let needs = |peer: Option<Node>, what| {
+        peer.map_or_else(|| Err(format!("an ensemble with {what} is needed")), |_| committed.clone())
+    };
+    record("played-observer", needs(peers.observer, "an observer"));
+    record("played-reconnections", needs(peers.repeater(), "four voters"));
+    record("played-commits", committed);
     nemesis.require(COUNTS_VOTES, &what("be elected"), async || peers.elect().await).await?;
     let is_looking = async || {
         sleep(QUIET).await;
@@ -142,6 +154,38 @@ async fn play(nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     };
     nemesis.require(GIVES_UP, &what("give up an epoch that nobody joins"), is_looking).await?;
     Ok(Ok(()))
+}
+
+/// The peers establish an epoch with the server, acknowledge its proposals, and leave it.
+async fn follow(
+    peers: &mut Peers,
+    nemesis: &mut Nemesis<'_, Op>,
+    client_address: &str,
+) -> Result<Completed, Stop> {
+    let establish = async || peers.withhold_establishment(client_address).await;
+    let mut learners = nemesis.require(ESTABLISHES, &what("wait for a quorum"), establish).await?;
+    // This is not repeated: it can never fit into a very short `syncLimit`, and no delay explains an early commit.
+    let is_early = peers.withhold_commit(&mut learners).await;
+    if is_early == Ok(true) {
+        let found = format!(
+            "n{SERVER}, whose peers the suite plays, committed what only a minority of voters had acknowledged"
+        );
+        return Err(Stop::Violated(COMMITS, found));
+    }
+    drop(learners.decisive);
+    let steps_down = async || peers.follow_as_minority(&mut learners.others).await;
+    nemesis.require(STEPS_DOWN, &what("step down"), steps_down).await?;
+    Ok(is_early.map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}")))
+}
+
+fn restart(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    nemesis.kill(&[SERVER])?;
+    nemesis.start(&[SERVER])
+}
+
+/// What a wait is for.
+fn what(what: &str) -> String {
+    format!("n{SERVER}, whose peers the suite plays, to {what}")
 }
 
 fn same<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> Played {
@@ -175,6 +219,11 @@ impl Peers {
     /// With the server, these are a bare quorum.
     fn supporters(&self) -> Vec<Node> {
         (LEADER..).take(self.asker as usize / 2).collect()
+    }
+
+    /// The last supporter, unless that is [`LEADER`]. If it counted twice, the server would not need that peer.
+    fn repeater(&self) -> Option<Node> {
+        self.supporters().pop().filter(|peer| *peer != LEADER)
     }
 
     async fn notify(&mut self, from: &[Node], vote: Vote) -> Played {

@@ -8,7 +8,7 @@ use highwater_jute::Record;
 use highwater_jute::quorum::{QuorumPacket, packet};
 use highwater_net::TcpStream;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long a server may take over a packet before the attempt is given up.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -67,7 +67,7 @@ pub(super) struct Link(BufReader<TcpStream>);
 
 impl Link {
     pub(super) fn new(stream: TcpStream) -> Self {
-        Self(BufReader::new(stream))
+        Self(BufReader::with_capacity(64 << 10, stream))
     }
 
     pub(super) async fn send(&mut self, kind: i32, zxid: i64, data: Option<Vec<u8>>) -> Result<(), String> {
@@ -113,16 +113,57 @@ impl Link {
         timeout(QUIET, self.0.fill_buf()).await.is_err()
     }
 
-    /// Reads the snapshot behind a SNAP, and perhaps more. Returns its length.
-    pub(super) async fn skip_snapshot(&mut self) -> Result<usize, String> {
-        let (mut skipped, mut bytes) = (0, Vec::with_capacity(64 << 10));
-        loop {
-            if !matches!(timeout(PATIENCE, self.0.read_buf(&mut bytes)).await, Ok(Ok(1..))) {
-                return Err(format!("a snapshot broke off after {skipped} bytes"));
+    /// Passes over other packets, and over those before this zxid. Returns the packet's zxid.
+    pub(super) async fn skip_to(&mut self, name: &str, kind: i32, least: i64) -> Result<i64, String> {
+        let end = Instant::now() + PATIENCE;
+        while Instant::now() < end {
+            match self.receive().await?.ok_or_else(|| format!("the connection ended before {name}"))? {
+                (found, zxid, _) if found == kind && zxid >= least => return Ok(zxid),
+                (packet::SNAP, ..) => _ = self.skip_snapshot().await?,
+                _ => {}
             }
+        }
+        Err(format!("no {name} came"))
+    }
+
+    /// Reads any kind of synchronisation, with its NEWLEADER.
+    pub(super) async fn skip_synchronisation(&mut self) -> Result<(), String> {
+        self.skip_to("NEWLEADER", packet::NEW_LEADER, 0).await.map(drop)
+    }
+
+    /// Waits for UPTODATE, and acknowledges it.
+    pub(super) async fn begin_serving(&mut self, epoch: i64) -> Result<(), String> {
+        self.skip_to("UPTODATE", packet::UP_TO_DATE, i64::MIN).await?;
+        self.send(packet::ACK, epoch << 32, None).await
+    }
+
+    /// Answers pings for this long. Returns the last zxid that was committed meanwhile.
+    pub(super) async fn follow(&mut self, time: Duration) -> Result<Option<i64>, String> {
+        let (end, mut committed) = (Instant::now() + time, None);
+        while Instant::now() < end && timeout_at(end, self.0.fill_buf()).await.is_ok() {
+            match self.receive().await?.ok_or("the leader ended a connection")? {
+                (packet::PING, zxid, _) => self.send(packet::PING, zxid, Some(Vec::new())).await?,
+                (packet::COMMIT, zxid, _) => committed = Some(zxid),
+                _ => {}
+            }
+        }
+        Ok(committed)
+    }
+
+    /// Reads the snapshot behind a SNAP. Returns its length.
+    pub(super) async fn skip_snapshot(&mut self) -> Result<usize, String> {
+        let (mut skipped, mut bytes) = (0, Vec::new());
+        loop {
+            let Ok(Ok(more @ [_, ..])) = timeout(PATIENCE, self.0.fill_buf()).await else {
+                return Err(format!("a snapshot broke off after {skipped} bytes"));
+            };
+            let earlier = bytes.len();
+            bytes.extend_from_slice(more);
             if let Some(end) = bytes.windows(SIGNATURE.len()).position(|it| it == SIGNATURE) {
+                self.0.consume(end + SIGNATURE.len() - earlier);
                 return Ok(skipped + end);
             }
+            self.0.consume(bytes.len() - earlier);
             skipped += bytes.drain(..bytes.len().saturating_sub(SIGNATURE.len())).len();
         }
     }

@@ -1,0 +1,77 @@
+//! The server as the leader of an established epoch: what counts towards a commit, and what keeps it in office.
+
+use bytes::BufMut;
+use highwater_conformance_history::operation::Node;
+use highwater_jute::OpCode;
+use highwater_jute::quorum::packet;
+
+use super::wire::{LOOKING, Link, QUIET};
+use super::{LATER_ANSWER, LEADER, Peers, Played, same};
+
+const SESSION_TIMEOUT_MS: i32 = 30_000;
+
+/// The learners of an epoch. Its quorum needs each follower.
+pub(super) struct Learners {
+    /// The link of [`LEADER`].
+    pub(super) decisive: Link,
+    pub(super) others: Vec<(Node, Link)>,
+}
+
+/// What a follower forwards when a client opens a session.
+fn create_session(session: i64) -> Vec<u8> {
+    let mut data = Vec::new();
+    data.put_i64(session);
+    [0, OpCode::CreateSession.number(), SESSION_TIMEOUT_MS].into_iter().for_each(|field| data.put_i32(field));
+    data
+}
+
+impl Peers {
+    /// All acknowledge one proposal, and all but [`LEADER`] the next. Neither an observer makes up for it, nor a repeated ACK, nor
+    /// a second connection. Returns whether the second proposal is committed all the same.
+    pub(super) async fn withhold_commit(&mut self, learners: &mut Learners) -> Played<bool> {
+        let (Learners { decisive, others }, epoch) = (learners, *self.accepted.end());
+        let [first, second] = [1, 2].map(|counter| (epoch << 32) + counter);
+        // Expired sessions may take these zxids first, which serves as well.
+        for zxid in [first, second] {
+            decisive
+                .send(packet::REQUEST, -1, Some(create_session((i64::from(LEADER) << 56) + zxid)))
+                .await?;
+        }
+        decisive.skip_to("PROPOSAL", packet::PROPOSAL, second).await?;
+        for (peer, link) in others.iter_mut() {
+            if Some(*peer) != self.observer {
+                link.skip_to("PROPOSAL", packet::PROPOSAL, second).await?;
+            }
+            for zxid in [first, second, second] {
+                link.send(packet::ACK, zxid, None).await?;
+            }
+        }
+        decisive.send(packet::ACK, first, None).await?;
+        if decisive.skip_to("COMMIT", packet::COMMIT, first).await? >= second {
+            return Ok(true);
+        }
+        if let Some(peer) = self.repeater() {
+            let mut link = self.join(peer, epoch, second).await?;
+            link.skip_synchronisation().await?;
+            link.send(packet::ACK, epoch << 32, None).await?;
+            link.begin_serving(epoch).await?;
+            link.send(packet::ACK, second, None).await?;
+            others.push((peer, link));
+        }
+        if decisive.follow(QUIET).await? >= Some(second) {
+            return Ok(true);
+        }
+        // This shows that nothing else has held the commit back.
+        decisive.send(packet::ACK, second, None).await?;
+        decisive.skip_to("COMMIT", packet::COMMIT, second).await.map(|_| false)
+    }
+
+    /// These learners are no quorum, however many connections they answer pings on.
+    pub(super) async fn follow_as_minority(&mut self, links: &mut [(Node, Link)]) -> Played {
+        for (_, link) in links {
+            // It may have closed any of them.
+            drop(link.follow(LATER_ANSWER).await);
+        }
+        same("its state", self.ask().await?.state, LOOKING)
+    }
+}

@@ -1,0 +1,60 @@
+//! A looking server that hears nothing must try again, since servers that have a leader send nothing unasked.
+
+use highwater_conformance_history::zookeeper::Op;
+use highwater_net::TcpListener;
+use tokio::time::{Instant, timeout};
+
+use super::wire::{PATIENCE, QUIET};
+use super::{Broken, CONTACT, LEADER, Nemesis, Peers, Played, SERVER, Stop, restart, what};
+use crate::workload::{Completed, Requirement};
+
+const NOTIFIES: Requirement =
+    ("zab/vote/10", "that a looking server notifies the others again, also those that it could not reach");
+
+impl Peers {
+    /// The server restarts, and [`LEADER`] refuses its first election connection. That peer has no proxy for elections afterwards.
+    pub(super) async fn refuse_connection(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+    ) -> Result<Completed, Stop> {
+        let mut ports = nemesis.close_proxies(LEADER, "election");
+        ports.push(self.ports[&LEADER][0].clone());
+        restart(nemesis)?;
+        if !nemesis.wait_for(CONTACT, async || self.ask().await.is_ok()).await? {
+            return Ok(Err("the server was too slow to restart".to_owned()));
+        }
+        nemesis.sleep(QUIET / 3).await?;
+        let listeners = ports.iter().map(|(host, port)| TcpListener::bind(host, *port, 8));
+        let mut listeners: Vec<_> = match listeners.collect() {
+            Ok(listeners) => listeners,
+            Err(error) => return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}"))),
+        };
+        let connects = async || {
+            for listener in &mut listeners {
+                if timeout(QUIET / 3, listener.accept("election")).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            Err(format!("n{SERVER} has not connected since n{LEADER} refused it"))
+        };
+        nemesis.require(NOTIFIES, &what("connect again"), connects).await?;
+        nemesis.require(NOTIFIES, &what("repeat its vote"), async || self.hear_unasked().await).await?;
+        Ok(Ok(()))
+    }
+
+    /// An open connection gets the vote again too.
+    async fn hear_unasked(&mut self) -> Played {
+        if !self.connections.contains_key(&self.asker) {
+            self.ask().await?;
+        }
+        let connection = self.connections.get_mut(&self.asker).expect("it has been answered");
+        match connection.receive(Instant::now() + PATIENCE).await {
+            Ok(_) => Ok(()),
+            Err(Broken::TimedOut) => Err("no notification came".to_owned()),
+            Err(broken) => {
+                self.connections.remove(&self.asker);
+                Err(format!("an election connection failed: {broken:?}"))
+            }
+        }
+    }
+}
