@@ -8,6 +8,7 @@ mod check;
 mod cluster;
 mod compare;
 mod conformance;
+mod controllers;
 mod coordination;
 mod explain;
 mod files;

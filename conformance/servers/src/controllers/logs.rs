@@ -57,7 +57,7 @@ impl Wire {
             voted: None,
             log_start: unsigned(start.1 - 1),
             log: vec![entry(start.0)],
-            committed: 0,
+            committed: unsigned(start.1),
         };
         // One that has resigned names itself too, and refuses the fetch.
         let (mut view, mut end) = (NodeView { role: Role::Leader, leader, ..other.clone() }, start);
@@ -83,7 +83,10 @@ impl Wire {
                 end = (header.leader_epoch, next);
             }
             if end == from {
-                return Ok(Some(NodeView { committed: unsigned(fetched.high_watermark), ..view }));
+                return Ok(Some(NodeView {
+                    committed: unsigned(fetched.high_watermark.max(start.1)),
+                    ..view
+                }));
             }
         }
         Ok(Some(other))

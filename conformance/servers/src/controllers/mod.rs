@@ -34,6 +34,8 @@ pub(crate) struct Stopped {
     logs: BTreeMap<u64, Vec<Entry>>,
     /// The epoch of each node's latest candidacy.
     candidacies: BTreeMap<Member, u64>,
+    /// Where a fetch is held for a later step.
+    fetching: BTreeSet<Link>,
 }
 
 impl Cluster {
@@ -85,21 +87,35 @@ impl Cluster {
         )))
     }
 
-    /// Delivers the next request of one of these types on a link, and waits until its receiver has handled it.
-    fn bring_request(&mut self, types: &[Type], link: Link) -> Result<Option<String>, Fault> {
+    /// Waits for a request of one of these types on a link, and loses what is in its way. Describes it if it has arrived.
+    fn pass_request(&mut self, types: &[Type], link: Link, fate: Fate) -> Result<Option<String>, Fault> {
         // A fetch that has been held may be from an earlier epoch or offset.
-        if types == [Type::Fetch] {
+        let is_fetch = types == [Type::Fetch];
+        if is_fetch && !self.stopped()?.fetching.remove(&link) {
             self.turn(|message, on| if on == link { Fate::Lost } else { Fate::usual(message) })?;
         }
-        let (deadline, mut text) = (Instant::now() + SENDING, None);
-        while text.is_none() && Instant::now() < deadline {
-            let arrived = self.turn(|message, on| match on == link {
-                true if types.contains(&message) => Fate::Delivered,
+        let (deadline, mut is_sent) = (Instant::now() + SENDING, false);
+        while Instant::now() < deadline {
+            let mut arrived = self.turn(|message, on| match on == link {
+                true if types.contains(&message) => {
+                    is_sent = true;
+                    fate
+                }
                 true => Fate::Lost,
+                // Kafka has one fetch in flight, and tries another voter after it has lost one.
+                false if is_fetch && (message, on.0) == (Type::Fetch, link.0) => Fate::Lost,
                 false => Fate::usual(message),
-            });
-            text = arrived?.pop();
+            })?;
+            if !arrived.is_empty() || is_sent && fate == Fate::Held {
+                return Ok(arrived.pop());
+            }
         }
+        Ok(None)
+    }
+
+    /// Delivers such a request, and waits until its receiver has handled it.
+    fn bring_request(&mut self, types: &[Type], link: Link) -> Result<Option<String>, Fault> {
+        let text = self.pass_request(types, link, Fate::Delivered)?;
         let (deadline, mut is_handled) = (Instant::now() + SENDING, text.is_none());
         while !is_handled && Instant::now() < deadline {
             self.turn(|message, on| {
@@ -142,8 +158,13 @@ impl Controllers for Cluster {
             if let Some(start) = end {
                 let gate = Gate::close(messages.clone(), &self.members())?;
                 if self.common_end()? == end {
-                    self.stopped =
-                        Some(Stopped { gate, start, logs: BTreeMap::new(), candidacies: BTreeMap::new() });
+                    self.stopped = Some(Stopped {
+                        gate,
+                        start,
+                        logs: BTreeMap::new(),
+                        candidacies: BTreeMap::new(),
+                        fetching: BTreeSet::new(),
+                    });
                     return self.await_no_leader(deadline);
                 }
                 gate.open();
@@ -161,9 +182,10 @@ impl Controllers for Cluster {
             waiting.insert(*node, (voters, self.standing(*node)?.ok_or_else(silent)?));
         }
         // What they sent before is out of date.
-        self.turn(|message, (client, _)| match waiting.contains_key(&client) && !message.is_response() {
-            true => Fate::Lost,
-            false => Fate::usual(message),
+        let fetching = self.stopped()?.fetching.clone();
+        self.turn(|message, link| match waiting.contains_key(&link.0) && !fetching.contains(&link) {
+            true if !message.is_response() => Fate::Lost,
+            _ => Fate::usual(message),
         })?;
         let (deadline, mut asked_at) = (Instant::now() + EXPIRING, BTreeMap::new());
         while let Some(&first) = waiting.keys().next() {
@@ -200,6 +222,14 @@ impl Controllers for Cluster {
                 }
             }
         }
+        Ok(())
+    }
+
+    fn beat(&mut self, node: Member) -> Result<(), Fault> {
+        let leader = self.view(node)?.and_then(|view| view.leader).filter(|leader| *leader != node);
+        let Some(link) = leader.map(|leader| (node, leader)) else { return Ok(()) };
+        self.pass_request(&[Type::Fetch], link, Fate::Held)?;
+        self.stopped()?.fetching.insert(link);
         Ok(())
     }
 

@@ -17,6 +17,9 @@ pub trait Controllers {
     /// with it, if any, and becomes a candidate. A leader only resigns.
     fn expire(&mut self, nodes: &[(Member, Vec<Member>)]) -> Result<(), Fault>;
 
+    /// Holds a follower's next fetch, so that it can arrive after the follower has moved on. The others send by themselves.
+    fn beat(&mut self, node: Member) -> Result<(), Fault>;
+
     /// Lets one message pass, and describes it. `pre_vote` says whether a pre-vote counts as a vote.
     fn bring(&mut self, selector: MessageSelector, pre_vote: bool) -> Result<String, Fault>;
 

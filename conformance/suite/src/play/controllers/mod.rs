@@ -146,8 +146,7 @@ impl Player {
         match (order::delivered(&step), step) {
             (Some(selector), _) => self.bring(selector)?,
             (_, Step::Expire { .. }) => self.expire(place)?,
-            // The nodes send by themselves.
-            (_, Step::Beat { .. }) => {}
+            (_, Step::Beat { node }) => self.controllers()?.beat(node)?,
             // A failed machine may lose nothing.
             (_, Step::Kill { node: NodeRef::Node(node) } | Step::Crash { node: NodeRef::Node(node) }) => {
                 self.lifecycle()?.kill(node)?;
