@@ -91,5 +91,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
     ];
     // `opposite_defaults` keeps it from taking effect.
     all.extend((nodes > 2 && seed.is_multiple_of(3)).then(|| (UNCLEAN_ELECTION, "true".to_owned())));
+    // A write to the transaction log waits this long, so it times out while a script has its coordinator cut off.
+    all.extend((seed % 6 == 4).then(|| ("request.timeout.ms", "4000".to_owned())));
     all
 }
