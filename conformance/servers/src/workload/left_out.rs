@@ -9,13 +9,21 @@ const NAMED_MAX: usize = 4;
 pub(super) const SCRIPT: &str = "script";
 pub(super) const SEQUENCE: &str = "sequence";
 
+/// The reason for a sequence that a cluster could have played.
+pub(super) const NOT_REACHED: &str = "the faults ended before its turn";
+
+/// What one cluster lacks does not explain why another, which has it, left something out.
+fn is_a_lack(reason: &str) -> bool {
+    reason.ends_with("is needed")
+}
+
 /// Its kind and its name.
 type Part = (&'static str, String);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct LeftOut {
     played: BTreeSet<Part>,
-    /// From the first cluster that left it out.
+    /// From the first cluster that could have played it, or else from the first of all.
     reasons: BTreeMap<Part, String>,
 }
 
@@ -23,7 +31,12 @@ impl LeftOut {
     /// Records that something was played to its end or to a failure, or why it was not.
     pub(super) fn record(&mut self, kind: &'static str, name: &str, reason: Option<String>) {
         match reason {
-            Some(reason) => _ = self.reasons.entry((kind, name.to_owned())).or_insert(reason),
+            Some(reason) => {
+                let kept = self.reasons.entry((kind, name.to_owned())).or_insert_with(|| reason.clone());
+                if is_a_lack(kept) && !is_a_lack(&reason) {
+                    *kept = reason;
+                }
+            }
             None => _ = self.played.insert((kind, name.to_owned())),
         }
     }
@@ -72,6 +85,12 @@ mod tests {
             ([("a", Some("voters")), ("b", Some("voters"))], [("a", None), ("b", Some("kills"))]);
         let ended_early = [];
         assert_eq!(notes(&[&first, &ended_early, &second]), ["left out: the script b (voters)"]);
+    }
+
+    #[test]
+    fn reason_is_from_a_cluster_that_lacked_nothing() {
+        let (small, large) = ([("a", Some("a larger cluster is needed"))], [("a", Some("too slow"))]);
+        assert_eq!(notes(&[&small, &large, &small]), ["left out: the script a (too slow)"]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
+use super::left_out::NOT_REACHED;
 use super::{
     DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Requirement, Statuses, Stop, Workload,
 };
@@ -27,6 +28,9 @@ const IN_FLIGHT: Duration = Duration::from_millis(300);
 
 /// A third of the faults aim at the node with this role, if any has it.
 pub(super) const MAIN_ROLE: &str = "controller";
+
+const MESSAGES: &str = "messages";
+const UNHEARD_FOLLOWER: &str = "unheard-follower";
 
 /// The ways to take a node away.
 const ANY: &[Capability] = &[Processes, Pauses, Links];
@@ -141,10 +145,10 @@ pub(super) async fn run<W: Workload>(
     for name in W::OWN_SEQUENCES.iter().map(|(name, _)| name).filter(|_| !has_own) {
         statuses.record_sequence(name, Some(need.to_owned()));
     }
-    for name in ["messages", "unheard-follower"] {
-        let has_proxies = size > 1 && nemesis.has_proxies();
-        let need = "a cluster of several nodes that have proxies is needed";
-        statuses.record_sequence(name, (!has_proxies).then(|| need.to_owned()));
+    for (name, nodes) in [(MESSAGES, 2), (UNHEARD_FOLLOWER, 3)] {
+        let need = format!("a cluster of at least {nodes} nodes that have proxies is needed");
+        let can_play = size >= nodes && nemesis.has_proxies();
+        statuses.record_sequence(name, Some(if can_play { NOT_REACHED.to_owned() } else { need }));
     }
     let own =
         W::OWN_SEQUENCES.iter().filter(|_| has_own).map(|&(name, weight)| (Sequence::Own(name), weight));
@@ -195,6 +199,9 @@ pub(super) async fn run<W: Workload>(
             }
         }
         schedule.wait(400).await?;
+    }
+    for (name, _) in W::OWN_SEQUENCES.iter().filter(|_| has_own) {
+        statuses.record_sequence(name, Some(NOT_REACHED.to_owned()));
     }
     workload.end_faults();
     Ok(())
@@ -573,9 +580,11 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::Messages if self.nemesis.has_proxies() => {
+                self.statuses.record_sequence(MESSAGES, None);
                 self.disturb_messages(&role, leader, follower).await?
             }
             Sequence::UnheardFollower if self.nemesis.has_proxies() => {
+                self.statuses.record_sequence(UNHEARD_FOLLOWER, None);
                 self.silence_follower(&role, leader, follower).await?
             }
             Sequence::Messages | Sequence::UnheardFollower => {}

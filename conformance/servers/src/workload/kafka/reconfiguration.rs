@@ -203,7 +203,10 @@ impl Changes<'_, '_> {
         self.alter(OF_BROKER, SET, &[(OVERRIDES, &overridden)]).await?;
         self.await_room(OVERRIDES, FEW + 1..=MANY, 2 * TIMEOUT).await?;
         // Among several, Kafka exempts the listener that brokers use.
-        if self.has_one_listener().await? {
+        let has_one_listener = self.has_one_listener().await?;
+        let need = (!has_one_listener).then(|| "a broker with one listener is needed".to_owned());
+        self.kafka.shared.context.statuses.record_sequence("total-connection-limit", need);
+        if has_one_listener {
             self.alter(OF_BROKER, SET, &[(IN_TOTAL, &few)]).await?;
             self.await_room(IN_TOTAL, 1..=FEW, QUEUED).await?;
         }

@@ -43,6 +43,9 @@ impl Survey {
                 survey.leave_out(id);
             }
         }
+        if survey.owners.is_empty() {
+            return Err(End::NotDrawn("another script that has passed"));
+        }
         all.retain(|id, _| survey.covers(id));
         Ok((survey, all))
     }
