@@ -12,6 +12,7 @@ mod reads;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod unlisted;
 mod words;
 
 use std::collections::BTreeMap;

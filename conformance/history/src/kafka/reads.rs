@@ -7,6 +7,7 @@ use rustc_hash::FxHashMap;
 use super::index::{Index, Register, Seen, ok};
 use super::log::{Entry, Log, content};
 use super::transaction::Transaction;
+use super::unlisted::Unlisted;
 use super::{Fetch, words};
 use crate::operation::Time;
 
@@ -26,6 +27,8 @@ pub(super) struct Reads {
     pub(super) record: Option<Read>,
     pub(super) offset: Option<Read>,
     pub(super) skip: Option<Read>,
+    /// Of a record that Kafka may return [even if it was aborted](super::unlisted), so that it shows no commit.
+    pub(super) unlisted: Option<Read>,
 }
 
 impl Reads {
@@ -89,6 +92,7 @@ fn add_fetches(all: &mut [Reads], log: &Log<'_>) {
         .iter()
         .filter(|entry| !entry.is_replaced && entry.transaction.is_some_and(Transaction::may_commit))
         .collect();
+    let unlisted = Unlisted::of(log);
     for fetch in log.fetches().filter(|fetch| fetch.is_read_committed()) {
         for record in &fetch.op.records {
             if let Some(entry @ Entry { transaction: Some(transaction), .. }) = record
@@ -96,7 +100,10 @@ fn add_fetches(all: &mut [Reads], log: &Log<'_>) {
                 .and_then(|offset| log.entry(offset))
                 .filter(|entry| content(entry.record) == content(record))
             {
-                note(&mut all[transaction.number].record, fetch, "returned", entry);
+                let reads = &mut all[transaction.number];
+                let slot =
+                    if unlisted.may_be(fetch.op, entry) { &mut reads.unlisted } else { &mut reads.record };
+                note(slot, fetch, "returned", entry);
             }
         }
         for entry in log.skipped_by(fetch, &staying) {

@@ -161,6 +161,7 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
         add(check, first, &Vec::new);
         as_in_kafka.push((check.clause, explained));
     }
+    as_in_kafka.push(("transactions/safety/1", transactions::aborted_transactions_are_listed(&observed)));
     OF_TRANSACTIONS.iter().for_each(|(check, function)| add(check, function(&observed), &Vec::new));
     for group in index.groups.values() {
         let heartbeat = group.consumer_heartbeats.iter().find(|one| !one.is_failed());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::Producer;
@@ -103,6 +103,12 @@ pub(super) fn sequences_have_no_gaps(log: &Log<'_>) -> Checked {
         log.batches.iter().filter_map(|batch| Some((producer(batch)?, batch.stored?, batch))).collect();
     stored.sort_by_key(|(producer, stored, _)| (producer.id, *stored));
     let deleted = log.deleted_by(Time::MAX);
+    // The retry of a deleted batch may be stored again, and only its first place is known.
+    let stored_again: FxHashSet<_> = stored
+        .iter()
+        .filter(|(_, (offset, _), batch)| *offset < deleted && batch.attempts.len() > 1)
+        .map(|(producer, _, batch)| (producer.id, producer.epoch, next_sequence(batch)))
+        .collect();
     for pair in stored.windows(2) {
         let ((before, (from, first_witness), first), (after, (to, witness), second)) = (pair[0], pair[1]);
         // A leader accepts any sequence from a producer whose batches are all deleted.
@@ -111,8 +117,10 @@ pub(super) fn sequences_have_no_gaps(log: &Log<'_>) -> Checked {
         }
         let expected = if after.epoch == before.epoch { next_sequence(first) } else { 0 };
         let is_next = i64::from(after.sequence) == expected;
-        let may_hide_batches =
-            log.settings.is_compacted || first.transaction.is_some() || !log.was_read(from + first.len(), to);
+        let may_hide_batches = stored_again.contains(&(after.id, after.epoch, after.sequence.into()))
+            || log.settings.is_compacted
+            || first.transaction.is_some()
+            || !log.was_read(from + first.len(), to);
         let ahead = after.sequence.wrapping_sub(before.sequence) & i32::MAX;
         let is_later =
             after.epoch > before.epoch || after.epoch == before.epoch && (1..1 << 30).contains(&ahead);

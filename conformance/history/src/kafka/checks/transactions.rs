@@ -33,6 +33,11 @@ pub(super) fn only_committed_records_are_read(transaction: &Transaction<'_>, rea
     is_committed_by(transaction, reads.record.as_ref())
 }
 
+pub(super) fn aborted_transactions_are_listed(observed: &Observed<'_>) -> Checked {
+    let mut all = observed.index.transactions.all.iter();
+    all.try_for_each(|one| is_committed_by(one, observed.reads(one).unlisted.as_ref()))
+}
+
 pub(super) fn only_committed_offsets_are_read(transaction: &Transaction<'_>, reads: &Reads) -> Checked {
     is_committed_by(transaction, reads.offset.as_ref())
 }

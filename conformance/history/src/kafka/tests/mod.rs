@@ -287,6 +287,12 @@ fn what_kafka_permits_is_no_anomaly() {
         ("a member has left", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 unknown leave-group member=a; 5 n1 EVICTED"),
         ("a fault between heartbeats", "JOINED; 3 n1 ok heartbeat member=a generation=2; 4 n1 kill; 5 n1 EVICTED"),
         ("a follower rejoins unchanged", "1 n1 ok sync-group member=a generation=2 subscription=['t']; 2 n1 ok join-group member=a generation=2 subscription=['t']"),
+        (
+            "the retry of a deleted batch is stored again",
+            "1 n1 unknown produce [a] FIRST; 2 n1 ok produce [b] SECOND offset=1; 3 n1 ok delete-records offset=2
+             4 n1 ok produce [a] FIRST offset=2; 5 n1 ok produce [b] SECOND offset=3; 6 n1 ok produce [c] THIRD offset=4
+             7 n1 ok fetch [a@2 b@3 c@4] offset=2",
+        ),
         ("a sequence wraps", "1 n1 ok produce [a] producer={'id':7,'epoch':0,'sequence':2147483647} offset=0; 2 n1 ok produce [c] SECOND offset=2"),
         ("a leader has not heard of a setting", "LEADS; 0 n1 ok create-topic; 0 n2 ok alter-configs config={'min.insync.replicas':'2'}; 2 n2 kill; 2 n3 kill; 3 n1 ok produce [a] offset=0"),
         ("a node lags", "1 n1 ok create-topic; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'t':1}"),

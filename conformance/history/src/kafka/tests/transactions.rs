@@ -110,6 +110,27 @@ fn skipped_marker_is_a_warning_only_where_kafka_skips_it() {
 }
 
 #[test]
+fn aborted_read_is_a_warning_only_where_kafka_omits_the_transaction() {
+    let other = "6 n1 ok txn-produce [d] transaction=z producer={'id':8,'epoch':0,'sequence':0} offset=5";
+    for (first_end, third, node, next, is_warning) in [
+        ("abort", other, "n2", 4, true),
+        ("commit", other, "n2", 4, false),
+        ("abort", "", "n2", 4, false),
+        ("abort", other, "n1", 4, false),
+        ("abort", other, "n2", 6, false),
+    ] {
+        let text = format!(
+            "WROTE; 3 n1 ok {first_end}-txn; 4 n1 ok begin-txn transaction=y NEW; 4 n1 ok txn-produce [c] transaction=y offset=3
+             5 n1 ok abort-txn transaction=y; {third}; 9 {node} ok fetch-committed [c@3] offset=3 next_offset={next}"
+        );
+        let findings = history(&expanded(&text)).check();
+        let reports = |all: &[crate::Anomaly]| all.iter().any(|one| one.clause == "transactions/safety/1");
+        let found = (reports(&findings.warnings), reports(&findings.anomalies));
+        assert_eq!(found, (is_warning, !is_warning), "{text}: {findings:?}");
+    }
+}
+
+#[test]
 fn cycles_are_reported_apart_from_anomalies() {
     for (step, expected) in [
         ("6 n1 ok commit-txn", ""),

@@ -86,9 +86,26 @@ impl Model {
 
     /// All that were written, without the aborted ones if `is_committed`.
     pub(super) fn records(&self, is_committed: bool) -> impl Iterator<Item = Record> {
+        self.records_without_aborted_below(if is_committed { i64::MAX } else { i64::MIN })
+    }
+
+    pub(super) fn records_without_aborted_below(&self, offset: i64) -> impl Iterator<Item = Record> {
         let is_aborted = |batch: &Batch| self.marker_of(batch).is_some_and(|it| it.kind == Kind::Abort);
-        let kept = self.batches.iter().filter(move |batch| !(is_committed && is_aborted(batch)));
+        let kept = self.batches.iter().filter(move |batch| !(batch.base < offset && is_aborted(batch)));
         kept.flat_map(|batch| (batch.base..).zip(batch.timestamps.iter().copied()))
+    }
+
+    /// The abort markers after which a follower of Kafka 4.3.1 may list no transaction, in a response that ends at `end`.
+    /// No other producer has a transaction from there to that end, and one has a later transaction.
+    pub(super) fn markers_that_may_end_the_list(&self, end: i64) -> impl Iterator<Item = i64> {
+        let id = |batch: &Batch| batch.producer.as_ref().map(|it| it.id);
+        let ends_list = move |marker: &&Batch| {
+            let others =
+                self.batches.iter().filter(|it| it.kind == Kind::Transactional && id(it) != id(marker));
+            let mut open = others.filter(|it| self.marker_of(it).is_none_or(|own| own.base > marker.base));
+            marker.kind == Kind::Abort && open.next().is_some_and(|it| it.base >= end)
+        };
+        self.batches.iter().filter(ends_list).map(|marker| marker.base)
     }
 }
 
@@ -97,17 +114,30 @@ mod tests {
     use super::Kind::{Abort, Commit, Plain, Transactional};
     use super::*;
 
-    #[test]
-    fn transaction_is_stable_only_while_its_marker_is_committed() {
-        let kinds = [(Plain, 1), (Transactional, 2), (Transactional, 3), (Abort, 2), (Commit, 3)];
+    fn model_of(kinds: [(Kind, i64); 5]) -> Model {
         let batches = (0..).zip(kinds).map(|(base, (kind, id))| Batch {
             base,
             kind,
-            timestamps: Vec::from_iter((base < 3).then_some(100 + base)),
+            timestamps: Vec::from_iter(matches!(kind, Plain | Transactional).then_some(100 + base)),
             producer: Some(Producer { id, epoch: 0, sequence: 0 }),
             bytes: Vec::new(),
         });
-        let mut model = Model { batches: batches.collect(), start: 0, high_watermark: 5 };
+        Model { batches: batches.collect(), start: 0, high_watermark: 5 }
+    }
+
+    #[test]
+    fn list_may_end_only_before_another_producers_transaction() {
+        let model =
+            model_of([(Transactional, 1), (Abort, 1), (Transactional, 1), (Abort, 1), (Transactional, 2)]);
+        assert_eq!(Vec::from_iter(model.markers_that_may_end_the_list(3)), [1, 3]);
+        assert_eq!(Vec::from_iter(model.records_without_aborted_below(1)), [(2, 102), (4, 104)]);
+        assert_eq!(model.markers_that_may_end_the_list(5).count(), 0);
+    }
+
+    #[test]
+    fn transaction_is_stable_only_while_its_marker_is_committed() {
+        let mut model =
+            model_of([(Plain, 1), (Transactional, 2), (Transactional, 3), (Abort, 2), (Commit, 3)]);
         assert_eq!(model.records(true).collect::<Vec<_>>(), [(0, 100), (2, 102)]);
         let stable = [0, 3, 4, 5].map(|high_watermark| Model { high_watermark, ..model.clone() }.limit(true));
         assert_eq!(stable, [0, 1, 2, 5]);

@@ -5,7 +5,7 @@ use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{FetchRequest, ListOffsetsRequest};
 
-use super::model::Kind;
+use super::model::{Kind, Record};
 use super::writes::Log;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::kafka::scripts::records::decode;
@@ -15,6 +15,9 @@ use crate::workload::scripts::{Step, eventually, same};
 /// How many random offsets a replica is read from, and how many times a leader looks up.
 const SEEKS: usize = 6;
 const LOOKUPS: usize = 10;
+
+const UNLISTED: &str = "warning: a replica that has caught up returns records of an aborted transaction to a read_committed fetch \
+    (breaks transactions/safety/1, as Kafka 4.3.1 does)";
 
 /// Each batch's leader epoch and first offset.
 type Epochs = Vec<(i32, i64)>;
@@ -91,11 +94,26 @@ impl Log {
             next,
             if offset < limit { next.clamp(offset + 1, limit) } else { offset },
         )?;
-        same(
-            if is_committed { "the committed offsets and timestamps" } else { "the offsets and timestamps" },
-            records.iter().map(|it| it.offset.zip(it.timestamp).unwrap_or_default()).collect::<Vec<_>>(),
-            model.records(is_committed).filter(|it| (offset..next).contains(&it.0)).collect(),
-        )?;
+        let found = Vec::from_iter(records.iter().map(|it| it.offset.zip(it.timestamp).unwrap_or_default()));
+        let is_read = |record: &Record| (offset..next).contains(&record.0);
+        let expected = Vec::from_iter(model.records(is_committed).filter(is_read));
+        let is_unlisted =
+            |marker| model.records_without_aborted_below(marker).filter(is_read).eq(found.iter().copied());
+        let has_followers = s.client.shared.context.nodes().len() > 1;
+        if is_committed
+            && has_followers
+            && found != expected
+            && model.markers_that_may_end_the_list(next).any(is_unlisted)
+        {
+            s.client.shared.context.statuses.note(UNLISTED.to_owned());
+        } else {
+            let step = if is_committed {
+                "the committed offsets and timestamps"
+            } else {
+                "the offsets and timestamps"
+            };
+            same(step, found, expected)?;
+        }
         epochs.extend(whole_batches(&data).map(|it| (it.header().leader_epoch, it.header().base_offset)));
         Ok(next)
     }
