@@ -42,11 +42,11 @@ fn slow_controller_that_loses_its_log_in_a_restart_is_found() {
 }
 
 #[test]
-fn counterexample_is_skipped_on_a_product_with_too_few_nodes() {
+fn counterexample_is_skipped_on_a_product_without_proxies() {
     let home = scratch("home");
     let (scenario, launch) = (home.join("voter.scenario"), home.join("fixed.toml"));
     fs::write(&launch, format!("nodes = 1\n{REFERENCE}")).expect("a launch file");
     fs::write(&scenario, RESTARTED_VOTER).expect("a scenario");
     let printed = ends(3, &["replay", utf8(&scenario), "--target", &format!("launch:{}", utf8(&launch))]);
-    contains(&printed, &["SKIP", "3 nodes"]);
+    contains(&printed, &["SKIP", "has no late-messages"]);
 }
