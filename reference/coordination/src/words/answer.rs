@@ -85,7 +85,7 @@ async fn sizes(context: &Context) -> (u64, u64) {
     let both = move || {
         (size(&config.data_directory.join("version-2")), size(&config.log_directory.join("version-2")))
     };
-    tokio::task::spawn_blocking(both).await.unwrap_or_default()
+    highwater_net::spawn_blocking(both).await.unwrap_or_default()
 }
 
 /// Files that go away meanwhile count as empty.
