@@ -12,6 +12,7 @@
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
 mod deadline;
+mod files;
 mod kafka;
 mod left_out;
 mod nemesis;
@@ -24,7 +25,6 @@ mod scripts;
 mod servers;
 mod status;
 mod throttle;
-mod torn;
 mod zookeeper;
 
 use std::collections::BTreeMap;

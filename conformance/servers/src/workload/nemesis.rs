@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use fastrand::Rng;
 use highwater_conformance_history::operation::{Action, Fault, Node, Outcome, Protocol};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::{self, Capability};
@@ -10,6 +11,7 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
+use super::files::{Interruption, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
 use super::throttle::Throttle;
@@ -133,10 +135,33 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.apply(Action::Kill, running, Injection::Kill)
     }
 
-    /// Kills nodes that serve, and leaves a [torn write](super::torn) in each of their logs.
-    pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut fastrand::Rng) -> Result<(), Stop> {
+    /// Kills nodes that serve, and leaves a [torn write](torn) in each of their logs.
+    pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
+        let count = self.kill_during(nodes, torn::tear, "end in a torn write", rng)?;
+        let why = "no log under {{dir}} ends in an entry in Kafka's or ZooKeeper's format";
+        self.context.statuses.record_sequence("torn-write", (count == 0).then(|| why.to_owned()));
+        Ok(())
+    }
+
+    /// Kills nodes, and leaves an [interrupted compaction](compaction) in each of their logs that has been cleaned.
+    pub(super) fn kill_while_compacting(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
+        self.kill_during(nodes, compaction::interrupt, "have the files of an interrupted compaction", rng)
+            .map(drop)
+    }
+
+    /// Returns how many logs were changed. The history says `what` they now do.
+    fn kill_during(
+        &mut self,
+        nodes: &[Node],
+        interruption: Interruption,
+        what: &str,
+        rng: &mut Rng,
+    ) -> Result<usize, Stop> {
         self.watch()?;
-        let (running, mut torn) = (self.take_down(nodes), 0);
+        let (running, mut count) = (self.take_down(nodes), 0);
+        if running.is_empty() {
+            return Ok(0);
+        }
         let pending = self.record(Action::Kill, running.clone(), Vec::new());
         if let Some(servers) = &mut self.nodes {
             for node in &running {
@@ -147,20 +172,16 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             for node in running {
                 let failed =
                     |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
-                torn += servers.tear(node, rng).map_err(failed)?;
+                count += servers.interrupt(node, interruption, rng).map_err(failed)?;
             }
         }
-        if torn == 0 {
-            let why = "torn writes, since no log under {{dir}} is in Kafka's or ZooKeeper's format";
-            self.context.statuses.leave_out(why.to_owned());
-        }
-        let text = (torn > 0).then(|| format!("{torn} logs end in a torn write"));
+        let text = (count > 0).then(|| format!("{count} logs {what}"));
         pending.ok(|op| {
             if let Some(fault) = op.as_fault() {
                 *op = T::from_fault(Fault { text, ..fault.clone() });
             }
         });
-        Ok(())
+        Ok(count)
     }
 
     /// Stops a node cleanly if it can be, and otherwise kills it. Returns whether it has exited by itself.

@@ -237,6 +237,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     fn remove(&mut self, nodes: &[Node], ways: &[Capability]) -> Result<(), Stop> {
         let ways: Vec<_> = ways.iter().filter(|way| self.nemesis.can(**way)).collect();
         match self.rng.choice(ways) {
+            Some(Processes) if self.rng.bool() => self.nemesis.kill_while_compacting(nodes, &mut self.rng),
             Some(Processes) => self.nemesis.kill(nodes),
             Some(Pauses) => self.nemesis.pause(nodes),
             Some(Links) => self.nemesis.isolate(nodes),
@@ -423,7 +424,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
         match sequence {
             Sequence::QuickRestart => {
                 let node = self.any(&all);
-                self.nemesis.kill(&[node])?;
+                self.nemesis.kill_while_compacting(&[node], &mut self.rng)?;
                 self.nemesis.start(&[node])?;
                 // A second kill may interrupt its recovery.
                 if self.rng.bool() {
@@ -522,7 +523,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.wait(2000).await?;
             }
             Sequence::Outage => {
-                self.nemesis.kill(&all)?;
+                self.nemesis.kill_while_compacting(&all, &mut self.rng)?;
                 let mut order = all;
                 self.rng.shuffle(&mut order);
                 for node in order {

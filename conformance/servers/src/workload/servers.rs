@@ -7,7 +7,7 @@ use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_proxy::Messages;
 
-use super::torn;
+use super::files::Interruption;
 use crate::faults::Injection;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
@@ -65,11 +65,16 @@ impl Servers {
         Ok(has_exited)
     }
 
-    /// Tears the logs of a node that is down. Returns how many there were.
-    pub(super) fn tear(&mut self, node: Node, rng: &mut fastrand::Rng) -> std::io::Result<usize> {
+    /// Changes the files of a node that is down.
+    pub(super) fn interrupt(
+        &mut self,
+        node: Node,
+        interrupt: Interruption,
+        rng: &mut fastrand::Rng,
+    ) -> std::io::Result<usize> {
         match self {
-            Self::Launched(nodes) => torn::tear(&nodes.directory(node), rng),
-            Self::Simulated(nodes) => nodes.disk(node).map_or(Ok(0), |disk| torn::tear(disk, rng)),
+            Self::Launched(nodes) => interrupt(&nodes.directory(node), rng),
+            Self::Simulated(nodes) => nodes.disk(node).map_or(Ok(0), |disk| interrupt(disk, rng)),
         }
     }
 

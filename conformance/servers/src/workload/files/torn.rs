@@ -3,20 +3,13 @@
 //! Nothing that the node wrote is lost. The torn bytes are a damaged copy of the last entry, so a node that accepts them serves a duplicate
 //! or a wrong checksum. Only files in the formats of Kafka and ZooKeeper are touched.
 
-use std::fs::{self, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
 
 use fastrand::Rng;
 use highwater_core::batch::BatchHeader;
-use highwater_log::disk::{Disk, File, SimulatedDisk, join, read_whole};
+use highwater_log::disk::join;
 
-/// How far below a node's directory its logs are looked for.
-const DEPTH: u8 = 4;
-
-/// Larger files are left alone. ZooKeeper preallocates 64 MiB.
-const FILE_BYTES_MAX: u64 = 128 << 20;
+use super::{Files, base_offset, folders_with};
 
 /// The magic number and version of ZooKeeper's log, and the size of its header.
 const ZOOKEEPER_MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
@@ -26,70 +19,24 @@ const ZOOKEEPER_HEADER: usize = 16;
 const TRANSACTION_HEADER: usize = 12;
 const END_OF_RECORD: u8 = b'B';
 
-/// A node's directory.
-pub(super) trait Files {
-    /// The names in a folder. `None` for anything else.
-    fn names(&self, path: &str) -> Option<Vec<String>>;
-    fn read(&self, path: &str) -> io::Result<Vec<u8>>;
-    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()>;
-}
-
-impl Files for &Path {
-    fn names(&self, path: &str) -> Option<Vec<String>> {
-        // A link may lead out of the node's directory.
-        let entries = fs::read_dir(self.join(path)).ok()?.flatten();
-        let own = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink()));
-        Some(own.filter_map(|entry| entry.file_name().into_string().ok()).collect())
-    }
-
-    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
-        let metadata = fs::metadata(self.join(path))?;
-        if metadata.is_file() && metadata.len() <= FILE_BYTES_MAX {
-            fs::read(self.join(path))
-        } else {
-            Ok(Vec::new())
+/// Returns how many logs were torn.
+pub(in crate::workload) fn tear(files: &dyn Files, rng: &mut Rng) -> io::Result<usize> {
+    let mut count = 0;
+    for (folder, names) in folders_with(files, |name| place(name).is_some()) {
+        let Some(name) = names.iter().max_by_key(|name| place(name)) else { continue };
+        let path = join(&folder, name);
+        let tear = if base_offset(name).is_some() { torn_batch } else { torn_transaction };
+        if let Some((position, torn)) = files.read(&path)?.and_then(|bytes| tear(&bytes, rng)) {
+            files.write(&path, position as u64, &torn)?;
+            count += 1;
         }
     }
-
-    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()> {
-        OpenOptions::new().write(true).open(self.join(path))?.write_all_at(bytes, position)
-    }
+    Ok(count)
 }
 
-impl Files for SimulatedDisk {
-    fn names(&self, path: &str) -> Option<Vec<String>> {
-        self.list(path).ok()
-    }
-
-    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
-        read_whole(self, path, FILE_BYTES_MAX).map(Option::unwrap_or_default)
-    }
-
-    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()> {
-        self.open(path)?.write_at(position, bytes)
-    }
-}
-
-/// Returns how many logs were torn.
-pub(super) fn tear(files: &impl Files, rng: &mut Rng) -> io::Result<usize> {
-    tear_below(files, "", DEPTH, rng)
-}
-
-fn tear_below(files: &impl Files, folder: &str, depth: u8, rng: &mut Rng) -> io::Result<usize> {
-    let mut names = files.names(folder).unwrap_or_default();
-    names.sort_unstable();
-    let segment =
-        |name: &String| name.strip_suffix(".log").filter(|base| base.len() == 20)?.parse::<u64>().ok();
-    let transactions = |name: &String| u64::from_str_radix(name.strip_prefix("log.")?, 16).ok();
-    let last = names.iter().filter_map(|name| Some((segment(name).or(transactions(name))?, name))).max();
-    let Some((_, name)) = last else {
-        let below = names.iter().filter(|_| depth > 0);
-        return below.map(|name| tear_below(files, &join(folder, name), depth - 1, rng)).sum();
-    };
-    let path = join(folder, name);
-    let bytes = files.read(&path)?;
-    let torn = if segment(name).is_some() { torn_batch(&bytes, rng) } else { torn_transaction(&bytes, rng) };
-    torn.map_or(Ok(0), |(position, torn)| files.write(&path, position as u64, &torn).map(|()| 1))
+/// The first offset or zxid in the name of a file of a log.
+fn place(name: &str) -> Option<u64> {
+    base_offset(name).or_else(|| u64::from_str_radix(name.strip_prefix("log.")?, 16).ok())
 }
 
 /// The next batch of a segment and its position. It is too short, or has its size and lacks its last bytes.
@@ -125,20 +72,17 @@ fn torn_transaction(log: &[u8], rng: &mut Rng) -> Option<(usize, Vec<u8>)> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_core::batch::{BatchBuilder, RecordBatch};
-    use highwater_supervisor::Scratch;
+    use std::fs;
 
+    use highwater_core::batch::{BatchBuilder, RecordBatch};
+
+    use super::super::directory_with;
     use super::*;
 
     /// Tears a directory with these files, and returns the number of torn logs and the files' new contents.
     fn torn<const N: usize>(seed: u64, files: [(&str, &[u8]); N]) -> (usize, [Vec<u8>; N]) {
-        let scratch = Scratch::new("hw-torn-").unwrap();
-        let paths = files.map(|(name, bytes)| {
-            let path = scratch.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(&path, bytes).unwrap();
-            path
-        });
+        let scratch = directory_with(&files);
+        let paths = files.map(|(name, _)| scratch.path().join(name));
         (tear(&scratch.path(), &mut Rng::with_seed(seed)).unwrap(), paths.map(|path| fs::read(path).unwrap()))
     }
 

@@ -1,0 +1,105 @@
+//! Leaves in a killed node's directory what it could have left there, had it died in the middle of a write.
+
+pub(super) mod compaction;
+pub(super) mod torn;
+
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use fastrand::Rng;
+use highwater_log::disk::{Disk, File, SimulatedDisk, join, read_whole};
+
+/// How far below a node's directory its logs are looked for.
+const DEPTH: u8 = 4;
+
+/// Larger files are left alone. ZooKeeper preallocates 64 MiB.
+const FILE_BYTES_MAX: u64 = 128 << 20;
+
+/// Changes a node's files, and returns in how many logs.
+pub(super) type Interruption = fn(&dyn Files, &mut Rng) -> io::Result<usize>;
+
+/// A node's directory.
+pub(super) trait Files {
+    /// The names in a folder. `None` for anything else.
+    fn names(&self, path: &str) -> Option<Vec<String>>;
+    /// `None` if it is too large, or no file.
+    fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>>;
+    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()>;
+    fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
+}
+
+impl Files for &Path {
+    fn names(&self, path: &str) -> Option<Vec<String>> {
+        // A link may lead out of the node's directory.
+        let entries = fs::read_dir(self.join(path)).ok()?.flatten();
+        let own = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink()));
+        Some(own.filter_map(|entry| entry.file_name().into_string().ok()).collect())
+    }
+
+    fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>> {
+        let metadata = fs::metadata(self.join(path))?;
+        (metadata.is_file() && metadata.len() <= FILE_BYTES_MAX)
+            .then(|| fs::read(self.join(path)))
+            .transpose()
+    }
+
+    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()> {
+        OpenOptions::new().write(true).open(self.join(path))?.write_all_at(bytes, position)
+    }
+
+    fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        fs::File::create_new(self.join(path))?.write_all_at(bytes, 0)
+    }
+}
+
+impl Files for SimulatedDisk {
+    fn names(&self, path: &str) -> Option<Vec<String>> {
+        self.list(path).ok()
+    }
+
+    fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>> {
+        read_whole(self, path, FILE_BYTES_MAX)
+    }
+
+    fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()> {
+        self.open(path)?.write_at(position, bytes)
+    }
+
+    fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        Disk::create(self, path)?.write_at(0, bytes)
+    }
+}
+
+/// The path and the sorted names of each folder that has a name of some kind, unless a folder above it has one.
+fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, Vec<String>)> {
+    let (mut found, mut waiting) = (Vec::new(), vec![(String::new(), DEPTH)]);
+    while let Some((folder, depth)) = waiting.pop() {
+        let mut names = files.names(&folder).unwrap_or_default();
+        names.sort_unstable();
+        if names.iter().any(|name| is_wanted(name)) {
+            found.push((folder, names));
+        } else if depth > 0 {
+            waiting.extend(names.iter().rev().map(|name| (join(&folder, name), depth - 1)));
+        }
+    }
+    found
+}
+
+/// The base offset in the name of a segment of Kafka's.
+fn base_offset(name: &str) -> Option<u64> {
+    name.strip_suffix(".log").filter(|base| base.len() == 20)?.parse().ok()
+}
+
+/// Writes these files into a new directory.
+#[cfg(test)]
+fn directory_with(files: &[(&str, &[u8])]) -> highwater_supervisor::Scratch {
+    let scratch = highwater_supervisor::Scratch::new("hw-files-").unwrap();
+    for (name, bytes) in files {
+        let path = scratch.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, bytes).unwrap();
+    }
+    scratch
+}
