@@ -111,7 +111,9 @@ impl Statuses {
     }
 
     /// Notes an anomaly that the history does not show, and that Kafka has too.
-    pub(super) fn warn(&self, anomaly: Anomaly) {
+    pub(super) fn warn(&self, clause: &'static str, found: String) {
+        let mut anomaly = Anomaly::default();
+        (anomaly.clause, anomaly.found) = (clause, found);
         lock(&self.0).warnings.push(anomaly);
     }
 

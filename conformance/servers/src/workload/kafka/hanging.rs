@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_conformance_history::Anomaly;
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::{DescribeProducersRequest, DescribeTransactionsRequest};
 
@@ -97,12 +96,10 @@ async fn abort_if_hanging(
         return Ok(());
     }
     *count = 0;
-    let mut warning = Anomaly::default();
-    warning.clause = ENDS_TRANSACTIONS.0;
-    warning.found = format!(
+    let found = format!(
         "a transaction of {id} got no marker in {topic}-{index}, which had no leader, and hung at offset {first} until the suite aborted it"
     );
-    client.shared.context.statuses.warn(warning);
+    client.shared.context.statuses.warn(ENDS_TRANSACTIONS.0, found);
 
     // Unlike a marker of our own, a new epoch cannot tear a transaction that the producer begins meanwhile.
     let mut producer = TxnProducer::with_id(id, false);

@@ -16,8 +16,8 @@ use crate::workload::scripts::{Step, eventually, same};
 const SEEKS: usize = 6;
 const LOOKUPS: usize = 10;
 
-const UNLISTED: &str = "warning: a replica that has caught up returns records of an aborted transaction to a read_committed fetch \
-    (breaks transactions/safety/1, as Kafka 4.3.1 does)";
+const UNLISTED: &str =
+    "a replica that has caught up returns records of an aborted transaction to a read_committed fetch";
 
 /// Each batch's leader epoch and first offset.
 type Epochs = Vec<(i32, i64)>;
@@ -105,7 +105,7 @@ impl Log {
             && found != expected
             && model.markers_that_may_end_the_list(next).any(is_unlisted)
         {
-            s.client.shared.context.statuses.note(UNLISTED.to_owned());
+            s.client.shared.context.statuses.warn("transactions/safety/1", UNLISTED.to_owned());
         } else {
             let step = if is_committed {
                 "the committed offsets and timestamps"
