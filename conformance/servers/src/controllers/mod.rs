@@ -1,5 +1,6 @@
 //! Leads a cluster's KRaft controllers through a quorum's steps, by choosing which of their messages pass the proxies.
 
+mod expiring;
 mod gate;
 mod logs;
 
@@ -7,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, Role};
-use highwater_conformance_suite::targets::controllers::Controllers;
+use highwater_conformance_suite::targets::controllers::{Controllers, needs_adapter};
 use highwater_conformance_suite::targets::{Entry, Fault, NodeView};
 
 use crate::system::Cluster;
+use expiring::Expiring;
 use gate::{Fate, Gate, Link, Type};
 
 /// How long the logs may take to become equal, and the first leader to resign.
@@ -50,11 +52,11 @@ impl Cluster {
     }
 
     fn common_end(&mut self) -> Result<Option<logs::End>, Fault> {
-        let mut end = None;
-        for node in self.members() {
-            end = end.or(self.of_node(node, async |wire| wire.common_end(node).await)?);
-        }
-        Ok(end)
+        let ends = self
+            .members()
+            .into_iter()
+            .map(|node| self.of_node(node, async |wire| wire.common_end(node).await));
+        ends.filter_map(Result::transpose).next().transpose()
     }
 
     /// A node's epoch, and whether it leads.
@@ -87,7 +89,7 @@ impl Cluster {
         )))
     }
 
-    /// Waits for a request of one of these types on a link, and loses what is in its way. Describes it if it has arrived.
+    /// Waits for a request of one of these types on a link, and loses what is in its way. `None` if none came. One that has arrived is described.
     fn pass_request(&mut self, types: &[Type], link: Link, fate: Fate) -> Result<Option<String>, Fault> {
         // A fetch that has been held may be from an earlier epoch or offset.
         let is_fetch = types == [Type::Fetch];
@@ -107,7 +109,7 @@ impl Cluster {
                 false => Fate::usual(message),
             })?;
             if !arrived.is_empty() || is_sent && fate == Fate::Held {
-                return Ok(arrived.pop());
+                return Ok(Some(arrived.pop().unwrap_or_default()));
             }
         }
         Ok(None)
@@ -179,7 +181,8 @@ impl Controllers for Cluster {
         let mut waiting = BTreeMap::new();
         for (node, voters) in nodes {
             let silent = || Fault::Refused(format!("{node} does not respond"));
-            waiting.insert(*node, (voters, self.standing(*node)?.ok_or_else(silent)?));
+            let (epoch, led) = self.standing(*node)?.ok_or_else(silent)?;
+            waiting.insert(*node, Expiring::new(voters, epoch, led));
         }
         // What they sent before is out of date.
         let fetching = self.stopped()?.fetching.clone();
@@ -187,38 +190,27 @@ impl Controllers for Cluster {
             true if !message.is_response() => Fate::Lost,
             _ => Fate::usual(message),
         })?;
-        let (deadline, mut asked_at) = (Instant::now() + EXPIRING, BTreeMap::new());
-        while let Some(&first) = waiting.keys().next() {
+        let deadline = Instant::now() + EXPIRING;
+        while let Some((first, expiring)) = waiting.first_key_value() {
             if Instant::now() >= deadline {
-                let lack = if asked_at.contains_key(&first) {
-                    "got no majority of pre-votes"
-                } else {
-                    "did not time out"
-                };
-                return Err(Fault::Refused(format!("{first} {lack} within {} s", EXPIRING.as_secs())));
+                return Err(Fault::Refused(format!(
+                    "{first} {} within {} s",
+                    expiring.lack(),
+                    EXPIRING.as_secs()
+                )));
             }
-            let asks = |node: &Member| asked_at.get(node).is_some_and(|at: &Instant| at.elapsed() < RECENT);
-            let all_ask = waiting.iter().all(|(node, (_, (_, led)))| *led || asks(node));
-            let mut campaigning = BTreeSet::new();
-            self.turn(|message, (client, server)| {
-                let Some((voters, (_, false))) = waiting.get(&client) else { return Fate::usual(message) };
-                campaigning.extend((message == Type::Vote).then_some(client));
-                asked_at.extend((message == Type::PreVote).then(|| (client, Instant::now())));
-                match (message, voters.is_empty() || voters.contains(&server)) {
-                    (Type::PreVote, true) if all_ask && !voters.is_empty() => Fate::Delivered,
-                    (Type::PreVoteResponse, true) if !voters.is_empty() => Fate::Delivered,
-                    (_, true) => Fate::Lost,
-                    (_, false) => Fate::usual(message),
-                }
+            let all_ask = waiting.values().all(Expiring::is_ready);
+            self.turn(|message, (client, server)| match waiting.get_mut(&client) {
+                Some(expiring) => expiring.decide(message, server, all_ask),
+                None => Fate::usual(message),
             })?;
-            for (node, (voters, (before, led))) in waiting.clone() {
-                let Some((epoch, leads)) = self.standing(node)? else { continue };
-                let is_candidate = epoch > before && (leads || campaigning.contains(&node));
-                if is_candidate {
-                    self.stopped()?.candidacies.insert(node, epoch);
-                }
-                if is_candidate || led && !leads || all_ask && !led && voters.is_empty() {
-                    waiting.remove(&node);
+            for (node, expiring) in std::mem::take(&mut waiting) {
+                match self.standing(node)? {
+                    Some((epoch, leads)) if expiring.is_candidate(epoch, leads) => {
+                        self.stopped()?.candidacies.insert(node, epoch);
+                    }
+                    Some((_, leads)) if expiring.is_done_without_candidacy(leads, all_ask) => {}
+                    _ => _ = waiting.insert(node, expiring),
                 }
             }
         }
@@ -228,7 +220,8 @@ impl Controllers for Cluster {
     fn beat(&mut self, node: Member) -> Result<(), Fault> {
         let leader = self.view(node)?.and_then(|view| view.leader).filter(|leader| *leader != node);
         let Some(link) = leader.map(|leader| (node, leader)) else { return Ok(()) };
-        self.pass_request(&[Type::Fetch], link, Fate::Held)?;
+        self.pass_request(&[Type::Fetch], link, Fate::Held)?
+            .ok_or_else(|| Fault::Refused(format!("{node} sent no fetch")))?;
         self.stopped()?.fetching.insert(link);
         Ok(())
     }
@@ -244,7 +237,7 @@ impl Controllers for Cluster {
                 self.bring_response(&[Type::VoteResponse, Type::PreVoteResponse][..rounds], (to, from))?
             }
             Kind::Records => self.bring_response(&[Type::FetchResponse], (to, from))?,
-            _ => return Err(Fault::Unsupported("on real controllers this step needs an adapter".to_owned())),
+            _ => return Err(needs_adapter()),
         };
         let text = text.ok_or_else(|| Fault::Refused(format!("{from} sent no such message")))?;
         let tells = |word: &&str| word.split_once('=').is_some_and(|(field, _)| !IMPLIED.contains(&field));

@@ -3,6 +3,12 @@
 use super::{Fault, NodeView};
 use crate::scenario::{Member, MessageSelector};
 
+/// The fault for a step that cannot be taken on real controllers.
+#[doc(hidden)]
+pub fn needs_adapter() -> Fault {
+    Fault::Unsupported("on real controllers this step needs an adapter".to_owned())
+}
+
 /// Lets the messages between KRaft controllers pass one at a time.
 ///
 /// Their timers cannot be fired. But a node whose timer has expired changes nothing until a majority grants it a pre-vote

@@ -13,7 +13,7 @@ use super::{
     Act, BEGINNING, End, Played, Scene, Verdict, Views, open, scenes, unsupported, verdict, verdict_in,
 };
 use crate::scenario::{Judge, Member, MessageSelector, NodeRef, Role, Scenario, ScenarioKind, Step};
-use crate::targets::controllers::Controllers;
+use crate::targets::controllers::{Controllers, needs_adapter};
 use crate::targets::{Builder, Capability, Envelope, Fault, Lifecycle, NodeView, System};
 
 const SETTINGS: [(&str, &str); 6] = [
@@ -154,9 +154,7 @@ impl Player {
             }
             (_, Step::Start { node: NodeRef::Node(node) }) => self.start(node)?,
             _ => {
-                return Err(
-                    Fault::Unsupported("on real controllers this step needs an adapter".to_owned()).into()
-                );
+                return Err(needs_adapter().into());
             }
         }
         Ok(())
