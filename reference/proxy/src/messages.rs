@@ -315,16 +315,19 @@ impl Messages {
     }
 
     /// Tells the checks that a node was killed. Call it while the node is down.
+    #[doc(hidden)]
     pub fn killed(&self, node: i32) {
         lock(&self.0.checks).exited(node, Exit::Killed);
     }
 
     /// Like [`Self::killed`], for a node that was told to stop. If it has not exited by itself, it was killed after that.
+    #[doc(hidden)]
     pub fn stopped(&self, node: i32, has_exited: bool) {
         lock(&self.0.checks).exited(node, if has_exited { Exit::Stopped } else { Exit::Unknown });
     }
 
     /// Tells the checks that the cluster has eligible leader replicas, so that a broker must report a clean stop (KIP-966).
+    #[doc(hidden)]
     pub fn expect_eligible_leaders(&self) {
         lock(&self.0.checks).expect_eligible_leaders();
     }
