@@ -234,6 +234,7 @@ impl ZooKeeper {
         let znodes = self.read_trees(nemesis, &all).await?;
         self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
+            self.drop_busy_connections(nemesis).await?;
             self.fill_buffers(nemesis).await?;
             let committed = self.commit_at_once(nemesis).await?;
             self.context.statuses.record_sequence("commit-at-once", committed.err());

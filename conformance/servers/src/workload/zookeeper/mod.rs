@@ -13,6 +13,7 @@ mod peers;
 mod quorums;
 mod rejoins;
 mod requests;
+mod rest;
 mod scripts;
 mod session;
 
@@ -133,7 +134,7 @@ impl Workload for ZooKeeper {
     const STALLED_FOLLOWER: &str = "hold all PROPOSAL,INFORM to FOLLOWER_NODE";
     const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
 
-    fn settings(rng: &mut Rng, nodes: usize, _: u64) -> Vec<(&'static str, String)> {
+    fn settings(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)> {
         let connections = CONNECTIONS_MAX.to_string();
         let choices: [(&str, &[&str]); 10] = [
             // With these a follower that returns gets the missing transactions from memory or from the log, or gets a snapshot.
@@ -152,6 +153,14 @@ impl Workload for ZooKeeper {
         let mut drawn = BTreeMap::from(choices.map(|(key, values)| (key, values[rng.usize(..values.len())])));
         if nodes == 2 {
             drawn.extend([(CONNECTIONS, "0"), (ALL_CONNECTIONS, &connections)]);
+        }
+        // A leader then purges logs that it would send to a follower.
+        if nodes == 4 && seed % 2 == 1 {
+            drawn.extend([
+                ("snapCount", FEWEST_TRANSACTIONS),
+                ("commitLogCount", "5000"),
+                ("snapshotSizeFactor", "0.33"),
+            ]);
         }
         // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
         if drawn["snapCount"] == FEWEST_TRANSACTIONS {

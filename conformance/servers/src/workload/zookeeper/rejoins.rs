@@ -11,6 +11,7 @@ use super::connection::Report;
 use super::quorums::BRIEFLY;
 use super::requests::ping;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
+use crate::workload::nemesis::RECOVERY;
 use crate::workload::schedule::{MATCH, rule_for};
 use crate::workload::{Completed, FAILS_OVER, RECOVERS};
 
@@ -149,6 +150,8 @@ impl ZooKeeper {
         nemesis.repair()?;
         let batches = self.requests.pick(&[0, 1, 2]);
         self.require_service(nemesis, &all, batches).await?;
+        // It has lost its role with writes in flight.
+        self.await_rest(nemesis, &[leader]).await?;
         nemesis.kill(&[leader])?;
         nemesis.start(&[leader])?;
         self.require_service(nemesis, &all, 0).await?;
@@ -176,7 +179,9 @@ impl ZooKeeper {
         nemesis.kill(&all)?;
         nemesis.add_rule(self.requests.pick(&SILENCES))?;
         nemesis.start(&all)?;
-        let ends = nemesis.await_match(MATCH).await;
+        // The servers must start and elect first, which takes JVMs on few cores many seconds.
+        let has_seen_zab = nemesis.messages().is_some_and(|it| it.has_seen_zab());
+        let ends = nemesis.await_match(if has_seen_zab { RECOVERY } else { MATCH }).await;
         if let Some(&[leader, _]) = ends.as_deref() {
             // The other servers get as far.
             nemesis.sleep(BRIEFLY).await?;

@@ -18,7 +18,7 @@ const PROTOCOL: i32 = 0x1_0000;
 /// The server as a learner.
 impl Peers {
     /// Wins an election with a vote that is greater than the server's, and proposes its accepted epoch plus `ahead`.
-    async fn propose(
+    pub(super) async fn propose(
         &mut self,
         step: &str,
         greater: fn(Vote) -> Vote,
@@ -177,25 +177,37 @@ impl Peers {
         Ok(Learners { decisive, others })
     }
 
-    /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
-    /// Returns whether each of these could be played.
-    pub(super) async fn ask_for_snapshots(&mut self) -> Played<[Completed; 2]> {
+    /// Elects the server, and a bare quorum acknowledges its epoch with this current epoch and last zxid. Returns its vote and their links.
+    pub(super) async fn begin_synchronisation(
+        &mut self,
+        history: fn(Vote) -> (i64, i64),
+    ) -> Played<(Vote, Vec<(Node, Link)>)> {
         let own = self.elect().await?;
         let mut links = self.discover(&self.supporters(), 0).await?;
         widen(&mut self.current, *self.accepted.end());
+        let (current, zxid) = history(own);
         for (_, link) in &mut links {
-            link.acknowledge_epoch(0, 0).await?;
+            link.acknowledge_epoch(current, zxid).await?;
         }
+        Ok((own, links))
+    }
+
+    /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
+    /// Returns whether each of these could be played.
+    pub(super) async fn ask_for_snapshots(&mut self) -> Played<[Completed; 2]> {
+        let (own, mut links) = self.begin_synchronisation(|_| (0, 0)).await?;
         let first = &mut links[0].1;
         let is_first_snapshot = matches!(first.receive().await?, Some((packet::SNAP, ..)));
         let mut second = self.join(self.asker, 0, 0).await?;
         let compared = if is_first_snapshot && matches!(second.receive().await?, Some((packet::SNAP, ..))) {
             let slowly = async {
                 sleep(QUIET).await;
-                first.skip_snapshot().await
+                first.read_snapshot().await
             };
-            let (first, second) = tokio::join!(slowly, second.skip_snapshot());
-            same("the length of a second snapshot", second?, first?)?;
+            let (first, second) = tokio::join!(slowly, second.read_snapshot());
+            let first = first?;
+            same("the length of a second snapshot", second?.len(), first.len())?;
+            self.snapshot = Some(first);
             Ok(())
         } else {
             Err("the leader sent empty learners no snapshot".to_owned())

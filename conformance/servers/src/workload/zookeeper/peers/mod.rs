@@ -3,6 +3,7 @@
 //! It comes last: the other servers are killed for good, and what the server then commits is on its disk alone. Each part begins with a
 //! new round, and is repeated until it holds, since a slow server may give a role up at any step.
 
+mod broadcasts;
 mod commits;
 mod epochs;
 mod retries;
@@ -38,6 +39,9 @@ const CONTACT: Duration = Duration::from_secs(20);
 const ASKS: usize = 8;
 const LATER_ANSWER: Duration = Duration::from_millis(20);
 
+/// A leader that keeps its followers this long has had the time to commit, several times over.
+const STALL: Duration = Duration::from_millis(1400);
+
 const COUNTS_VOTES: Requirement =
     ("zab/vote/6", "that a server adopts only greater votes, and counts only those of voters in its round");
 const JOINS: Requirement = ("zab/vote/9", "that a server joins only a leader that says so and has a quorum");
@@ -55,6 +59,10 @@ const GIVES_UP: Requirement =
     ("zab/discovery/7", "that a leader waits for a quorum no longer than `initLimit`");
 const COMMITS: Requirement =
     ("zab/broadcast/4", "that a leader commits only what a quorum of different voters has acknowledged");
+const COMMITS_IN_TIME: Requirement = (
+    "zab/broadcast/4",
+    "that a leader proposes a follower's requests, and commits what a quorum has acknowledged",
+);
 const STEPS_DOWN: Requirement =
     ("zab/broadcast/6", "that a leader steps down when only a minority of voters follows it");
 const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
@@ -67,6 +75,10 @@ type Port = (String, u16);
 struct Peers {
     /// The election and quorum ports of each node.
     ports: BTreeMap<Node, [Port; 2]>,
+    /// The ports of the proxies for [`LEADER`]'s quorum port, once the suite has taken their place.
+    proxy_ports: Vec<Port>,
+    /// A tree that the server has sent.
+    snapshot: Option<Vec<u8>>,
     /// The last voter. It asks for the server's vote, and no quorum relies on it.
     asker: Node,
     observer: Option<Node>,
@@ -102,6 +114,8 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     };
     let mut peers = Peers {
         ports,
+        proxy_ports: Vec::new(),
+        snapshot: None,
         asker: all[voters - 1],
         observer: all.get(voters).copied(),
         connections: BTreeMap::new(),
@@ -140,7 +154,8 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
             peers.offer_old_epochs().await
         })
         .await?;
-    let committed = follow(&mut peers, nemesis, &workload.context.addresses[&SERVER]).await?;
+    let client_address = &workload.context.addresses[&SERVER];
+    let committed = follow(&mut peers, nemesis, client_address).await?;
     let needs = |peer: Option<Node>, what| {
         peer.map_or_else(|| Err(format!("an ensemble with {what} is needed")), |_| committed.clone())
     };
@@ -153,6 +168,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         same("its state", peers.ask().await?.state, LOOKING)
     };
     nemesis.require(GIVES_UP, &what("give up an epoch that nobody joins"), is_looking).await?;
+    record("played-broadcasts", peers.broadcast(nemesis, client_address).await?);
     Ok(Ok(()))
 }
 
@@ -163,9 +179,20 @@ async fn follow(
     client_address: &str,
 ) -> Result<Completed, Stop> {
     let establish = async || peers.withhold_establishment(client_address).await;
-    let mut learners = nemesis.require(ESTABLISHES, &what("wait for a quorum"), establish).await?;
-    // This is not repeated: it can never fit into a very short `syncLimit`, and no delay explains an early commit.
-    let is_early = peers.withhold_commit(&mut learners).await;
+    let mut established = Some(nemesis.require(ESTABLISHES, &what("wait for a quorum"), establish).await?);
+    // Only a stall is repeated: this can never fit into a very short `syncLimit`, and no delay explains an early commit.
+    let commit = async || {
+        let mut learners = match established.take() {
+            Some(learners) => learners,
+            None => peers.withhold_establishment(client_address).await?,
+        };
+        let began = Instant::now();
+        match peers.withhold_commit(&mut learners).await {
+            Err(why) if began.elapsed() >= STALL => Err(why),
+            is_early => Ok((learners, is_early)),
+        }
+    };
+    let (mut learners, is_early) = nemesis.require(COMMITS_IN_TIME, &what("commit"), commit).await?;
     if is_early == Ok(true) {
         let found = format!(
             "n{SERVER}, whose peers the suite plays, committed what only a minority of voters had acknowledged"

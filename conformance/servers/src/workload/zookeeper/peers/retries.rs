@@ -4,7 +4,7 @@ use highwater_conformance_history::zookeeper::Op;
 use highwater_net::TcpListener;
 use tokio::time::{Instant, timeout};
 
-use super::wire::{PATIENCE, QUIET};
+use super::wire::{PATIENCE, QUIET, accept};
 use super::{Broken, CONTACT, LEADER, Nemesis, Peers, Played, SERVER, Stop, restart, what};
 use crate::workload::{Completed, Requirement};
 
@@ -30,12 +30,8 @@ impl Peers {
             Err(error) => return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}"))),
         };
         let connects = async || {
-            for listener in &mut listeners {
-                if timeout(QUIET / 3, listener.accept("election")).await.is_ok() {
-                    return Ok(());
-                }
-            }
-            Err(format!("n{SERVER} has not connected since n{LEADER} refused it"))
+            let accepted = timeout(QUIET, accept(&mut listeners, "election")).await;
+            accepted.map(drop).map_err(|_| format!("n{SERVER} has not connected since n{LEADER} refused it"))
         };
         nemesis.require(NOTIFIES, &what("connect again"), connects).await?;
         nemesis.require(NOTIFIES, &what("repeat its vote"), async || self.hear_unasked().await).await?;

@@ -5,7 +5,7 @@ use highwater_jute::quorum::packet;
 use highwater_net::TcpListener;
 use tokio::time::timeout;
 
-use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote};
+use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote, accept};
 use super::{LEADER, Peers, Played, narrow};
 
 impl Peers {
@@ -66,16 +66,17 @@ impl Peers {
 
     /// Sends votes after which the server must follow [`LEADER`]. Returns its link, once it has told its accepted epoch.
     pub(super) async fn lead(&mut self, step: &str, votes: &[(&[Node], Vote)]) -> Played<Link> {
-        let (host, port) = &self.ports[&LEADER][1];
-        let listener = TcpListener::bind(host, *port, 8);
-        let mut listener =
-            listener.map_err(|error| format!("the suite cannot listen for n{LEADER}: {error}"))?;
+        let ports = self.proxy_ports.iter().chain([&self.ports[&LEADER][1]]);
+        let listeners: Result<Vec<_>, _> =
+            ports.map(|(host, port)| TcpListener::bind(host, *port, 8)).collect();
+        let mut listeners =
+            listeners.map_err(|error| format!("the suite cannot listen for n{LEADER}: {error}"))?;
         for (from, vote) in votes {
             self.notify(from, *vote).await?;
         }
         self.expect(step, Vote { state: FOLLOWING, ..votes[0].1 }).await?;
-        let accepted = timeout(PATIENCE, listener.accept("quorum")).await;
-        let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?.0);
+        let accepted = timeout(PATIENCE, accept(&mut listeners, "quorum")).await;
+        let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?);
         let (zxid, _) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
         narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)
     }

@@ -1,12 +1,14 @@
 //! Notifications and quorum packets, as another server sends and reads them.
 
+use std::future::poll_fn;
 use std::io;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use highwater_jute::Record;
 use highwater_jute::quorum::{QuorumPacket, packet};
-use highwater_net::TcpStream;
+use highwater_net::{TcpListener, TcpStream};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -17,10 +19,13 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) const QUIET: Duration = Duration::from_millis(300);
 
 /// The string that follows a snapshot.
-const SIGNATURE: &[u8] = b"\0\0\0\x0aBenWasHere";
+pub(super) const SIGNATURE: &[u8] = b"\0\0\0\x0aBenWasHere";
 
 /// Far more than the workload's largest transaction.
 const DATA_MAX: usize = 4 << 20;
+
+/// Far more than the workload's largest tree.
+const SNAPSHOT_MAX: usize = 512 << 20;
 
 pub(super) const LOOKING: i32 = 0;
 pub(super) const FOLLOWING: i32 = 1;
@@ -62,6 +67,19 @@ pub(super) fn greeting(id: i64, address: &str) -> Vec<u8> {
     .concat()
 }
 
+/// The next connection to any of these.
+pub(super) async fn accept(listeners: &mut [TcpListener], name: &'static str) -> TcpStream {
+    let mut accepts: Vec<_> = listeners.iter_mut().map(|it| Box::pin(it.accept(name))).collect();
+    let first = poll_fn(|context| {
+        accepts.iter_mut().map(|it| it.as_mut().poll(context)).find(Poll::is_ready).unwrap_or(Poll::Pending)
+    });
+    first.await.0
+}
+
+pub(super) fn write_packet(out: &mut Vec<u8>, kind: i32, zxid: i64, data: Option<Vec<u8>>) {
+    QuorumPacket { kind, zxid, data, auth: None }.write(out);
+}
+
 /// A connection between a leader and a learner.
 pub(super) struct Link(BufReader<TcpStream>);
 
@@ -72,11 +90,12 @@ impl Link {
 
     pub(super) async fn send(&mut self, kind: i32, zxid: i64, data: Option<Vec<u8>>) -> Result<(), String> {
         let mut bytes = Vec::new();
-        QuorumPacket { kind, zxid, data, auth: None }.write(&mut bytes);
-        self.0
-            .write_all(&bytes)
-            .await
-            .map_err(|error| format!("a quorum connection failed: {}", error.kind()))
+        write_packet(&mut bytes, kind, zxid, data);
+        self.send_bytes(&bytes).await
+    }
+
+    pub(super) async fn send_bytes(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.0.write_all(bytes).await.map_err(|error| format!("a quorum connection failed: {}", error.kind()))
     }
 
     /// `current` is -1 from a learner that had accepted the epoch before.
@@ -119,7 +138,7 @@ impl Link {
         while Instant::now() < end {
             match self.receive().await?.ok_or_else(|| format!("the connection ended before {name}"))? {
                 (found, zxid, _) if found == kind && zxid >= least => return Ok(zxid),
-                (packet::SNAP, ..) => _ = self.skip_snapshot().await?,
+                (packet::SNAP, ..) => _ = self.read_snapshot().await?,
                 _ => {}
             }
         }
@@ -150,21 +169,25 @@ impl Link {
         Ok(committed)
     }
 
-    /// Reads the snapshot behind a SNAP. Returns its length.
-    pub(super) async fn skip_snapshot(&mut self) -> Result<usize, String> {
-        let (mut skipped, mut bytes) = (0, Vec::new());
+    /// Reads the snapshot behind a SNAP. Returns it without its signature.
+    pub(super) async fn read_snapshot(&mut self) -> Result<Vec<u8>, String> {
+        let mut bytes = Vec::new();
         loop {
             let Ok(Ok(more @ [_, ..])) = timeout(PATIENCE, self.0.fill_buf()).await else {
-                return Err(format!("a snapshot broke off after {skipped} bytes"));
+                return Err(format!("a snapshot broke off after {} bytes", bytes.len()));
             };
             let earlier = bytes.len();
             bytes.extend_from_slice(more);
-            if let Some(end) = bytes.windows(SIGNATURE.len()).position(|it| it == SIGNATURE) {
-                self.0.consume(end + SIGNATURE.len() - earlier);
-                return Ok(skipped + end);
+            let from = earlier.saturating_sub(SIGNATURE.len());
+            if let Some(place) = bytes[from..].windows(SIGNATURE.len()).position(|it| it == SIGNATURE) {
+                self.0.consume(from + place + SIGNATURE.len() - earlier);
+                bytes.truncate(from + place);
+                return Ok(bytes);
             }
             self.0.consume(bytes.len() - earlier);
-            skipped += bytes.drain(..bytes.len().saturating_sub(SIGNATURE.len())).len();
+            if bytes.len() > SNAPSHOT_MAX {
+                return Err(format!("a snapshot has more than {SNAPSHOT_MAX} bytes"));
+            }
         }
     }
 }

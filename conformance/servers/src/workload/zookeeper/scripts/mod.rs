@@ -24,6 +24,7 @@ use super::ZooKeeper;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
+pub(super) use words::metric;
 
 /// Earlier releases lack some requests, and check fewer ACLs.
 pub(super) const CURRENT: (u32, u32) = (3, 9);

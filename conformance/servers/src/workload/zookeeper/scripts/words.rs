@@ -20,7 +20,7 @@ pub(super) fn number(answer: &str, key: &str) -> Option<i64> {
     answer.lines().find_map(|line| line.strip_prefix(key))?.trim().parse().ok()
 }
 
-fn metric(answer: &str, name: &str) -> Option<i64> {
+pub(in crate::workload::zookeeper) fn metric(answer: &str, name: &str) -> Option<i64> {
     number(answer, &format!("zk_{name}\t"))
 }
 
