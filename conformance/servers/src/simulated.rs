@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::Launch;
 use crate::faults::Injection;
-use crate::launch::scope::{Layout, ProcessRef, Scope, Site};
+use crate::launch::scope::{LaterSettings, Layout, ProcessRef, Scope, Site};
 use crate::proxy_ports::ProxyPorts;
 use crate::workload::{self, Clusters};
 
@@ -165,7 +165,12 @@ impl SimulatedNodes {
         self.layout.port(id, name)
     }
 
+    pub(crate) fn later_settings(&self) -> LaterSettings {
+        self.layout.later_settings.clone()
+    }
+
     fn start(&mut self, id: i32) -> io::Result<()> {
+        self.layout.add_later_settings(&self.servers.launch);
         let scope = Scope::new(&self.servers.launch, &self.layout, ProcessRef::Node(id));
         let files = scope.program().files.iter().map(|(name, text)| Ok((name.clone(), scope.file(&text.0)?)));
         let start = SimulatedStart {

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::{Arc, OnceLock};
 
 use highwater_core::Uuid;
 use highwater_log::files::uuid;
@@ -73,6 +74,7 @@ pub(crate) struct Layout {
     pub(crate) cache: PathBuf,
     /// The case's settings, under the product's names.
     pub(crate) settings: BTreeMap<String, String>,
+    pub(crate) later_settings: LaterSettings,
     pub(crate) java_class_option: String,
     pub(crate) format: Format,
     /// Brokers that are not controllers, or observers of an ensemble.
@@ -81,7 +83,29 @@ pub(crate) struct Layout {
     pub(super) used: RefCell<BTreeSet<String>>,
 }
 
+/// Settings, under Kafka's names, that nodes also get from their next start on. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LaterSettings(Arc<OnceLock<BTreeMap<String, String>>>);
+
+impl LaterSettings {
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Only the first call counts.
+    pub(crate) fn set(&self, all: &[(&str, &str)]) {
+        self.0.get_or_init(|| all.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect());
+    }
+}
+
 impl Layout {
+    /// Takes the later settings, if the launch file passes all of them on.
+    pub(crate) fn add_later_settings(&mut self, launch: &Launch) {
+        let later = self.later_settings.0.get().cloned();
+        let admitted = later.and_then(|all| launch.admit(self.nodes().count(), all).ok());
+        self.settings.extend(admitted.unwrap_or_default());
+    }
+
     /// The nodes' numbers and sites.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (i32, &Site)> {
         self.sites.iter().filter_map(|(who, site)| match who {

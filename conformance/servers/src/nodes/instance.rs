@@ -98,6 +98,30 @@ impl Instance<'_> {
         self.run("setup", scope.program().setup.as_ref())
     }
 
+    /// The files that are still as [`Self::prepare`] wrote them.
+    pub(super) fn unchanged_files(&self) -> Vec<PathBuf> {
+        let is_unchanged =
+            |(path, text): &(PathBuf, String)| fs::read_to_string(path).is_ok_and(|it| it == *text);
+        self.files().into_iter().filter(is_unchanged).map(|(path, _)| path).collect()
+    }
+
+    /// Writes these files again, if their texts are no longer the same.
+    pub(super) fn update_files(&self, paths: &[PathBuf]) -> Result<(), Fault> {
+        let unchanged = self.unchanged_files();
+        let mut stale =
+            self.files().into_iter().filter(|it| paths.contains(&it.0) && !unchanged.contains(&it.0));
+        stale
+            .try_for_each(|(path, text)| fs::write(path, text))
+            .map_err(|error| self.broken(format!("cannot get new settings: {error}")))
+    }
+
+    fn files(&self) -> Vec<(PathBuf, String)> {
+        let scope = self.scope();
+        let all = scope.program().files.iter();
+        all.filter_map(|(name, template)| Some((scope.site().dir.join(name), scope.file(&template.0).ok()?)))
+            .collect()
+    }
+
     pub(super) fn start(&self) -> Result<Process, Fault> {
         self.spawn("command", &self.scope().program().command)
     }

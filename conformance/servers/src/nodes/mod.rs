@@ -22,7 +22,7 @@ use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
 use crate::launch::file::Method;
-use crate::launch::scope::{Format, Layout, ProcessRef, identity};
+use crate::launch::scope::{Format, LaterSettings, Layout, ProcessRef, identity};
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, Place};
 use cuts::Cuts;
@@ -304,7 +304,17 @@ impl Nodes {
         }
     }
 
+    pub(crate) fn later_settings(&self) -> LaterSettings {
+        self.layout.later_settings.clone()
+    }
+
     pub(crate) fn start(&mut self, id: i32) -> Result<(), Fault> {
+        if self.layout.later_settings.is_set() {
+            let all = self.with_processes().into_iter().map(ProcessRef::Node);
+            let files: Vec<_> = all.map(|who| (who, self.instance(who).unchanged_files())).collect();
+            self.layout.add_later_settings(&self.launch);
+            files.iter().try_for_each(|(who, paths)| self.instance(*who).update_files(paths))?;
+        }
         self.spawn(ProcessRef::Node(id))
     }
 

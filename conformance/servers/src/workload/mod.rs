@@ -39,6 +39,7 @@ use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadReq
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation;
 
+use crate::launch::scope::LaterSettings;
 use crate::{Launch, Simulated};
 use nemesis::Nemesis;
 use recorder::Recorder;
@@ -124,6 +125,7 @@ struct Context<T> {
     voters: usize,
     /// The settings that the nodes were given.
     settings: Arc<BTreeMap<String, String>>,
+    later_settings: LaterSettings,
     /// Unique to the round. All topics, groups or znodes begin with it.
     prefix: String,
     /// Whether the cluster is someone else's, so that the workload must remove what it made.

@@ -134,6 +134,7 @@ pub(super) fn play<W: Workload>(
         ids: Arc::new(ids),
         voters: size - non_voters,
         settings: Arc::new(settings),
+        later_settings: nodes.as_ref().map(Servers::later_settings).unwrap_or_default(),
         prefix: match &mut nodes {
             Some(nodes) => nodes.launched().map_or("", |nodes| nodes.topic_prefix()).to_owned(),
             None => format!("highwater-{:08x}-", fastrand::u32(..)),

@@ -9,6 +9,7 @@ use highwater_proxy::Messages;
 
 use super::files::Interruption;
 use crate::faults::Injection;
+use crate::launch::scope::LaterSettings;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
 
@@ -27,6 +28,13 @@ impl Servers {
         match self {
             Self::Launched(nodes) => nodes.messages(),
             Self::Simulated(nodes) => Some(nodes.messages.clone()),
+        }
+    }
+
+    pub(super) fn later_settings(&self) -> LaterSettings {
+        match self {
+            Self::Launched(nodes) => nodes.later_settings(),
+            Self::Simulated(nodes) => nodes.later_settings(),
         }
     }
 

@@ -12,6 +12,7 @@ mod epochs;
 mod errors;
 mod hanging;
 mod isr_changes;
+mod last_settings;
 mod lookups;
 mod members;
 mod minority;
@@ -111,6 +112,7 @@ struct Shared {
     /// See [`opposite_defaults`].
     has_opposite_defaults: AtomicBool,
     support: OnceLock<Support>,
+    aged: OnceLock<last_settings::Aged>,
     unexpected: Mutex<errors::Unexpected>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
@@ -334,6 +336,7 @@ impl Workload for Kafka {
             has_strict_offsets: AtomicBool::new(false),
             has_opposite_defaults: AtomicBool::new(false),
             support: OnceLock::new(),
+            aged: OnceLock::new(),
             unexpected: Mutex::default(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
@@ -357,6 +360,7 @@ impl Workload for Kafka {
         }
         let support = support::find(&mut kafka.client("init"), nemesis, &kafka.partitions).await?;
         kafka.shared.support.get_or_init(|| support);
+        last_settings::begin(&kafka).await;
         opposite_defaults::begin(&mut kafka, nemesis).await?;
         if let Some(messages) = nemesis.messages().filter(|_| support.eligible_leaders) {
             messages.expect_eligible_leaders();

@@ -35,7 +35,7 @@ const MANY: usize = 80;
 const QUEUED: Duration = Duration::from_millis(250);
 
 /// The last version of JoinGroup that admits a member with its first request.
-const JOINS_AT_ONCE: i16 = 3;
+pub(super) const JOINS_AT_ONCE: i16 = 3;
 
 struct Changes<'a, 'n> {
     kafka: &'a Kafka,

@@ -82,8 +82,8 @@ struct Pending<S> {
     suspects: Vec<String>,
 }
 
-pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
-    let new = |&(name, requirement, body): &(&str, Requirement, Body<W::Script>)| Pending {
+fn new<S>(&(name, requirement, body): &(&str, Requirement, Body<S>)) -> Pending<S> {
+    Pending {
         name: name.replace('_', "-"),
         requirement,
         body,
@@ -92,14 +92,35 @@ pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::
         waits_in_vain: 0,
         last: None,
         suspects: Vec::new(),
-    };
-    let (mut all, statuses): (Vec<_>, _) =
-        (W::SCRIPTS.iter().map(new).collect(), &workload.context().statuses);
+    }
+}
+
+pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
+    judge(W::SCRIPTS.iter().map(new).collect(), Some(W::SNAPSHOT_SCRIPT), workload, nemesis).await
+}
+
+/// Runs scripts that need a cluster which the others could not use.
+pub(super) async fn run_apart<W: Scripted>(
+    table: Table<W::Script>,
+    workload: &W,
+    nemesis: &mut Nemesis<'_, W::Op>,
+) -> Result<(), Stop> {
+    judge(table.iter().map(new).collect(), None, workload, nemesis).await
+}
+
+/// The `companion` runs beside the scripts that have failed.
+async fn judge<W: Scripted>(
+    mut all: Vec<Pending<W::Script>>,
+    companion: Option<&str>,
+    workload: &W,
+    nemesis: &mut Nemesis<'_, W::Op>,
+) -> Result<(), Stop> {
+    let statuses = &workload.context().statuses;
     for attempt in 1..=ATTEMPTS_MAX {
         let judged = all.len();
         let mut companions: Vec<_> = all.iter().flat_map(|one| one.suspects.clone()).collect();
         if all.iter().any(|one| !one.wrong.is_empty() || one.waits_in_vain > 0) {
-            companions.push(W::SNAPSHOT_SCRIPT.to_owned());
+            companions.extend(companion.map(str::to_owned));
         }
         companions.retain(|name| all.iter().all(|one| one.name != *name));
         all.extend(W::SCRIPTS.iter().map(new).filter(|one| companions.contains(&one.name)));

@@ -5,9 +5,8 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::script::{Script, needs};
 use crate::workload::kafka::admin::{SAFE_DOWNGRADE, UPGRADE, update_feature};
+use crate::workload::kafka::last_settings::TRANSACTION_VERSION as FEATURE;
 use crate::workload::scripts::{Stage, Step, same, sorted};
-
-const FEATURE: &str = "transaction.version";
 
 fn software(name: &str, version: &str) -> ApiVersionsRequest {
     ApiVersionsRequest { client_software_name: name.into(), client_software_version: version.into() }

@@ -13,6 +13,7 @@ mod credentials;
 mod descriptions;
 mod distant_logs;
 mod drawn_settings;
+mod expiry;
 mod features;
 mod fetches;
 mod followers;
@@ -38,8 +39,10 @@ mod logs;
 mod lost_broker;
 mod markers;
 mod moves;
+mod neighbours;
 mod odd_reads;
 mod offsets;
+mod old_transactions;
 mod own_settings;
 mod pairs;
 mod producer_limits;
@@ -111,6 +114,7 @@ impl Scripted for Kafka {
         RECORDS => records::{versions, leader_epochs, fetch_limits, fetch_session, validation, sequences};
         RECORDS => records::{invalid_writes, special_offsets};
         RECORDS => several::{several_partitions};
+        RECORDS => neighbours::{neighbouring_partitions};
         RECORDS => purgatory::{summed_fetch, stable_fetch, partial_timeout};
         RECORDS => rewrites::{recompression, append_time, topic_codecs, checked_records};
         RECORDS => producer_snapshots::{remembered_producers};
@@ -170,6 +174,7 @@ impl Scripted for Kafka {
         GROUPS => group_fences::{classic_fences, consumer_fences};
         GROUPS => revocations::{widened_revocation, abandoned_revocation, static_revocation};
         GROUPS => several::{several_groups};
+        GROUPS => neighbours::{neighbouring_offsets};
         GROUPS => groups::{missing_group, waiting_members, other_protocol, rebalance_causes};
         GROUPS => consumer_groups::{assignors, classic_members, full_group, cooperative_upgrade};
         GROUPS => offsets::{commits, offset_expiry, random_offsets, recreated_offsets};
@@ -225,6 +230,13 @@ impl Scripted for Kafka {
         script.delete_own_topics().await;
     }
 }
+
+/// These come after [`super::last_settings`] has changed the cluster.
+pub(super) const LAST_SCRIPTS: Table<Script> = table! {
+    GROUPS => expiry::{aged_offsets};
+    TRANSACTIONS => expiry::{aged_producer};
+    TRANSACTIONS => old_transactions::{old_timeout, old_successor, old_transactions, old_epochs};
+};
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     if !kafka.shared.support().is_current {

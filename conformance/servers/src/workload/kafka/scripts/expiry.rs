@@ -1,0 +1,144 @@
+//! Scripts about what expires once the node has restarted with [a short retention](crate::workload::kafka::last_settings).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::{DescribeTransactionsRequest, OffsetCommitRequest};
+use tokio::time::Instant;
+
+use super::cluster::BROKER;
+use super::consumer_groups::Consumer;
+use super::groups::Member;
+use super::offsets::WITH_RETENTION;
+use super::script::{LONG_MS, Script};
+use super::transactions::Producer;
+use crate::workload::kafka::Shared;
+use crate::workload::kafka::last_settings::{
+    Aged, FATES, ID_RETENTION, OFFSET_RETENTION, RETENTION, group, transactional_id,
+};
+use crate::workload::kafka::topic_settings::describing;
+use crate::workload::scripts::{End, Stage, Step, eventually, same};
+
+/// For this long nothing that a script has written may expire.
+pub(super) const YOUNG: Duration = Duration::from_secs(55);
+
+fn aged(shared: &Shared) -> Step<&Aged> {
+    let aged = shared.aged.get().filter(|it| it.written.elapsed() > RETENTION);
+    aged.ok_or(End::NotDrawn("one node that has run for a minute"))
+}
+
+impl Script {
+    /// Leaves the script out unless the node has restarted with this setting.
+    async fn await_setting(&mut self, (key, value): (&str, &str)) -> Step {
+        self.await_stage(Stage::Restarted).await?;
+        let request = describing(BROKER, &self.broker_ids()[0].to_string(), Some(&[key]));
+        let all = self.ok("a broker", request).await?.configs;
+        match all.iter().any(|it| it.name == key && it.value.as_deref() == Some(value)) {
+            true => Ok(()),
+            false => Err(End::Unsupported(format!("a restart does not pass {key} on"))),
+        }
+    }
+
+    async fn has_offset(&mut self) -> Step<bool> {
+        Ok(self.ok("an offset", self.fetch_offset(true)).await?.iter().any(|it| it.1 >= 0))
+    }
+}
+
+/// Offsets age from their commits, or from when a classic group became empty, and not while a member subscribes to their topic (KIP-211).
+pub(super) async fn aged_offsets(s: &mut Script) -> Step {
+    let shared = Arc::clone(&s.client.shared);
+    let (aged, began) = (aged(&shared)?, Instant::now());
+    let mut groups = FATES.map(|fate| Script {
+        name: group(&s.client, fate),
+        partition: aged.partitions[0].clone(),
+        ..s.fork()
+    });
+    let [_, standalone, left, classic, consumers] = &mut groups;
+    let mut members = None;
+    if !s.attempt.is_repeated() {
+        standalone.ok("an old offset", standalone.commit(1, "")).await?;
+        let mut member = Member::new(left, None);
+        member.join_alone(left).await?;
+        left.ok("the last member", member.leave()).await?;
+        let (mut member, mut consumer) = (Member::new(classic, None), Consumer::new(consumers, "a"));
+        member.join_alone(classic).await?;
+        consumers.lengthen_sessions().await?;
+        consumer.beat(consumers).await?;
+        members = Some((member, consumer));
+        aged.is_prepared.get_or_init(|| ());
+    }
+    aged.is_prepared.get().ok_or(End::NotDrawn("a first attempt that reaches the restart"))?;
+    s.await_setting(OFFSET_RETENTION).await?;
+    for group in &mut groups {
+        group.await_stage(Stage::Restarted).await?;
+    }
+    let [abandoned, standalone, left, classic, consumers] = &mut groups;
+    eventually!(s, "the offsets of a group that has long been empty", abandoned.offsets().await?, vec![]);
+    let mut kept = Vec::new();
+    for (what, group) in [
+        ("an offset that was committed again", standalone),
+        ("an offset that a classic member subscribes to", &mut *classic),
+        ("an offset that a KIP-848 member subscribes to", &mut *consumers),
+    ] {
+        kept.push((what, outlasts_other(group, aged, what).await?));
+    }
+    let Some((member, mut consumer)) = members else { return Ok(()) };
+    // Both were members all the time.
+    consumer.beat(consumers).await?;
+    classic.ok("the last member", member.leave()).await?;
+    for (what, group) in [
+        ("an old offset of a group that became empty just before the restart", left),
+        ("an old offset of a group that has just become empty", classic),
+    ] {
+        // This one expires at the next check.
+        let other = Script { partition: aged.partitions[1].clone(), ..group.fork() };
+        group.version = Some(WITH_RETENTION);
+        group
+            .ok("a retention time", OffsetCommitRequest { retention_time_ms: 1, ..other.commit(1, "") })
+            .await?;
+        kept.push((what, outlasts_other(group, aged, what).await?));
+    }
+    if began.elapsed() > YOUNG {
+        return Err(End::NotDrawn("one node that restarts within a minute"));
+    }
+    kept.into_iter().try_for_each(|(what, is_kept)| {
+        s.attempt.same_data(&format!("whether {what} is kept"), is_kept, true)
+    })
+}
+
+/// Waits until the group's offset for the second topic has expired. Returns whether it still has the one for the first.
+async fn outlasts_other(s: &mut Script, aged: &Aged, what: &str) -> Step<bool> {
+    let mut other = Script { partition: aged.partitions[1].clone(), ..s.fork() };
+    eventually!(
+        s,
+        &format!("whether an expired offset is left beside {what}"),
+        other.has_offset().await?,
+        false
+    );
+    s.has_offset().await
+}
+
+/// A transactional id that was not used for its retention time is forgotten, and gets another producer id.
+pub(super) async fn aged_producer(s: &mut Script) -> Step {
+    let shared = Arc::clone(&s.client.shared);
+    let old = Producer { id: aged(&shared)?.producer_id, ..Producer::default() };
+    s.name = transactional_id(&s.client);
+    s.await_setting(ID_RETENTION).await?;
+    let describe = DescribeTransactionsRequest { transactional_ids: vec![s.name.clone()] };
+    // An earlier attempt may have used the id again.
+    eventually!(
+        s,
+        "whether an expired transactional id has its producer",
+        {
+            let (code, found) = s.ask("an expired id", describe.clone(), ErrorCode::NONE).await?;
+            code == ErrorCode::NONE && found.producer_id == old.id
+        },
+        false
+    );
+    let (step, unmapped) = ("an expired id", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    s.gets(step, old.add_group(s), unmapped).await?;
+    old.try_end(s, step, false, unmapped).await?;
+    let new = Producer::new(s, false, LONG_MS).await?;
+    same("whether an expired id gets its old producer id", new.id == old.id, false)
+}
