@@ -1,6 +1,7 @@
 //! Which scripts and sequences of faults no cluster of a run could play.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// How many a line of the report names.
 const NAMED_MAX: usize = 4;
@@ -9,12 +10,51 @@ const NAMED_MAX: usize = 4;
 pub(super) const SCRIPT: &str = "script";
 pub(super) const SEQUENCE: &str = "sequence";
 
-/// The reason for a sequence that a cluster could have played.
-pub(super) const NOT_REACHED: &str = "the faults ended before its turn";
+/// Why a cluster left something out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// Only another kind of cluster can play it, such as `a cluster with three voters`.
+    Needs(String),
+    /// The cluster played other sequences instead.
+    NotDrawn,
+    Other(String),
+}
 
-/// What one cluster lacks does not explain why another, which has it, left something out.
-fn is_a_lack(reason: &str) -> bool {
-    reason.ends_with("is needed")
+impl Reason {
+    pub(super) fn needs(what: impl Into<String>) -> Self {
+        Self::Needs(what.into())
+    }
+
+    /// How far the cluster got. What one lacks does not explain why another, which has it, left something out.
+    fn progress(&self) -> u8 {
+        match self {
+            Self::Needs(_) => 0,
+            Self::NotDrawn => 1,
+            Self::Other(_) => 2,
+        }
+    }
+}
+
+impl From<String> for Reason {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
+}
+
+impl From<&str> for Reason {
+    fn from(why: &str) -> Self {
+        Self::Other(why.to_owned())
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Needs(what) => write!(f, "{what} is needed"),
+            Self::NotDrawn => f.write_str("never drawn; try another --seed or a longer --workload-time"),
+            Self::Other(why) => f.write_str(why),
+        }
+    }
 }
 
 /// Its kind and its name.
@@ -23,17 +63,17 @@ type Part = (&'static str, String);
 #[derive(Debug, Clone, Default)]
 pub(super) struct LeftOut {
     played: BTreeSet<Part>,
-    /// From the first cluster that could have played it, or else from the first of all.
-    reasons: BTreeMap<Part, String>,
+    /// From the first of the clusters that got furthest.
+    reasons: BTreeMap<Part, Reason>,
 }
 
 impl LeftOut {
     /// Records that something was played to its end or to a failure, or why it was not.
-    pub(super) fn record(&mut self, kind: &'static str, name: &str, reason: Option<String>) {
+    pub(super) fn record(&mut self, kind: &'static str, name: &str, reason: Option<Reason>) {
         match reason {
             Some(reason) => {
                 let kept = self.reasons.entry((kind, name.to_owned())).or_insert_with(|| reason.clone());
-                if is_a_lack(kept) && !is_a_lack(&reason) {
+                if reason.progress() > kept.progress() {
                     *kept = reason;
                 }
             }
@@ -49,11 +89,11 @@ impl LeftOut {
 
     /// One line for each kind and reason.
     pub(super) fn notes(&self) -> Vec<String> {
-        let mut by_reason = BTreeMap::<(&str, &str), Vec<&str>>::new();
+        let mut by_reason = BTreeMap::<(&str, String), Vec<&str>>::new();
         for ((kind, name), reason) in self.reasons.iter().filter(|(part, _)| !self.played.contains(*part)) {
-            by_reason.entry((kind, reason)).or_default().push(name);
+            by_reason.entry((kind, reason.to_string())).or_default().push(name);
         }
-        let line = |((kind, reason), names): ((&str, &str), Vec<&str>)| {
+        let line = |((kind, reason), names): ((&str, String), Vec<&str>)| {
             let named = match names.len() {
                 1 => format!("the {kind} {}", names[0]),
                 ..=NAMED_MAX => format!("the {kind}s {}", names.join(", ")),
@@ -73,7 +113,7 @@ mod tests {
         let mut all = LeftOut::default();
         for scripts in clusters {
             let mut one = LeftOut::default();
-            scripts.iter().for_each(|(script, reason)| one.record(SCRIPT, script, reason.map(str::to_owned)));
+            scripts.iter().for_each(|(script, reason)| one.record(SCRIPT, script, reason.map(Reason::from)));
             all.merge(one);
         }
         all.notes()
@@ -89,15 +129,18 @@ mod tests {
 
     #[test]
     fn reason_is_from_a_cluster_that_lacked_nothing() {
-        let (small, large) = ([("a", Some("a larger cluster is needed"))], [("a", Some("too slow"))]);
-        assert_eq!(notes(&[&small, &large, &small]), ["left out: the script a (too slow)"]);
+        let (mut all, small) = (LeftOut::default(), Reason::needs("a larger cluster"));
+        for reason in [small.clone(), Reason::NotDrawn, "too slow".into(), Reason::NotDrawn, small] {
+            all.record(SCRIPT, "a", Some(reason));
+        }
+        assert_eq!(all.notes(), ["left out: the script a (too slow)"]);
     }
 
     #[test]
     fn sequence_is_not_taken_for_a_script() {
         let mut all = LeftOut::default();
         all.record(SCRIPT, "a", None);
-        all.record(SEQUENCE, "a", Some("cuts".to_owned()));
+        all.record(SEQUENCE, "a", Some("cuts".into()));
         assert_eq!(all.notes(), ["left out: the sequence a (cuts)"]);
     }
 

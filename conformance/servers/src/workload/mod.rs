@@ -41,6 +41,7 @@ use highwater_net::simulation;
 
 use crate::launch::scope::LaterSettings;
 use crate::{Launch, Simulated};
+use left_out::Reason;
 use nemesis::Nemesis;
 use recorder::Recorder;
 pub(crate) use rounds::SIMULATED_ROUND;
@@ -107,7 +108,7 @@ enum Stop {
 }
 
 /// Whether a sequence of faults was played to its end, or why not.
-type Completed = Result<(), String>;
+type Completed = Result<(), Reason>;
 
 /// What the clients of a round share. Clones share it too.
 #[derive(Debug, Clone)]

@@ -139,7 +139,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
         let count = self.kill_during(nodes, torn::tear, "end in a torn write", rng)?;
         let why = "no log under {{dir}} ends in an entry in Kafka's or ZooKeeper's format";
-        self.context.statuses.record_sequence("torn-write", (count == 0).then(|| why.to_owned()));
+        self.context.statuses.record_sequence("torn-write", (count == 0).then(|| why.into()));
         Ok(())
     }
 

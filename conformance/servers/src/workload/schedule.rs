@@ -9,9 +9,9 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
 use tokio::time::Instant;
 
-use super::left_out::NOT_REACHED;
 use super::{
-    DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Requirement, Statuses, Stop, Workload,
+    DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Reason, Requirement, Statuses, Stop,
+    Workload,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -141,14 +141,14 @@ pub(super) async fn run<W: Workload>(
         .iter()
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
     let has_own = size >= 3 && nemesis.has_proxies() && nemesis.can(Processes);
-    let need = "a cluster of three nodes that have proxies and can be killed is needed";
+    let need = Reason::needs("a cluster of three nodes that have proxies and can be killed");
     for name in W::OWN_SEQUENCES.iter().map(|(name, _)| name).filter(|_| !has_own) {
-        statuses.record_sequence(name, Some(need.to_owned()));
+        statuses.record_sequence(name, Some(need.clone()));
     }
     for (name, nodes) in [(MESSAGES, 2), (UNHEARD_FOLLOWER, 3)] {
-        let need = format!("a cluster of at least {nodes} nodes that have proxies is needed");
+        let need = Reason::Needs(format!("a cluster of at least {nodes} nodes that have proxies"));
         let can_play = size >= nodes && nemesis.has_proxies();
-        statuses.record_sequence(name, Some(if can_play { NOT_REACHED.to_owned() } else { need }));
+        statuses.record_sequence(name, Some(if can_play { Reason::NotDrawn } else { need }));
     }
     let own =
         W::OWN_SEQUENCES.iter().filter(|_| has_own).map(|&(name, weight)| (Sequence::Own(name), weight));
@@ -201,7 +201,7 @@ pub(super) async fn run<W: Workload>(
         schedule.wait(400).await?;
     }
     for (name, _) in W::OWN_SEQUENCES.iter().filter(|_| has_own) {
-        statuses.record_sequence(name, Some(NOT_REACHED.to_owned()));
+        statuses.record_sequence(name, Some(Reason::NotDrawn));
     }
     workload.end_faults();
     Ok(())
@@ -564,7 +564,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.await_health().await?;
                 let has_exited = self.nemesis.stop(leader).await?;
                 let reason = format!("n{leader} did not exit on its stop signal, and was killed");
-                self.statuses.record_sequence("clean-restart", (!has_exited).then_some(reason));
+                self.statuses.record_sequence("clean-restart", (!has_exited).then_some(reason.into()));
                 self.wait(1000).await?;
             }
             // The node's promises are gone with its disk, so nothing else may fail until it has caught up.

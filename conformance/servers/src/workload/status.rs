@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::Requirement;
-use super::left_out::{LeftOut, SCRIPT, SEQUENCE};
+use super::left_out::{LeftOut, Reason, SCRIPT, SEQUENCE};
 use super::recorder::lock;
 
 #[derive(Debug, Default)]
@@ -88,12 +88,12 @@ impl Statuses {
     }
 
     /// See [`LeftOut::record`].
-    pub(super) fn record_script(&self, script: &str, reason: Option<String>) {
+    pub(super) fn record_script(&self, script: &str, reason: Option<Reason>) {
         lock(&self.0).left_out.record(SCRIPT, script, reason);
     }
 
     /// The same for a sequence of faults.
-    pub(super) fn record_sequence(&self, sequence: &str, reason: Option<String>) {
+    pub(super) fn record_sequence(&self, sequence: &str, reason: Option<Reason>) {
         lock(&self.0).left_out.record(SEQUENCE, sequence, reason);
     }
 

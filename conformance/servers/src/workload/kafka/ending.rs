@@ -384,7 +384,7 @@ impl Ending<'_, '_> {
             }
             unled => unled.map(|node| format!("n{node} was not elected")),
         };
-        self.kafka.shared.context.statuses.record_sequence("each-node-leads", reason);
+        self.kafka.shared.context.statuses.record_sequence("each-node-leads", reason.map(Into::into));
     }
 
     async fn clean_up(&mut self) -> Result<(), Stop> {

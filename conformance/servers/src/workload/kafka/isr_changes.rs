@@ -45,14 +45,14 @@ pub(super) async fn unconfirmed_expansion(
         Some((one, view.leader?, *successor))
     });
     let Some((partition, leader, follower)) = rng.choice(candidates.collect::<Vec<_>>()) else {
-        return Ok(Err("only the controller leads partitions with three replicas".to_owned()));
+        return Ok(Err("only the controller leads partitions with three replicas".into()));
     };
 
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
     let silenced = Instant::now();
     let has_left = async || view(partition).is_some_and(|view| !view.isr.contains(&follower));
     if !nemesis.wait_for(FAILOVER, has_left).await? {
-        return Ok(Err("a follower that was not heard stayed in the ISR".to_owned()));
+        return Ok(Err("a follower that was not heard stayed in the ISR".into()));
     }
     let lag_time = silenced.elapsed();
     nemesis.sleep(SHRINKING).await?;
@@ -69,7 +69,7 @@ pub(super) async fn unconfirmed_expansion(
         lock(&kafka.shared.view).at(follower, partition).is_some_and(|view| view.isr.contains(&follower))
     };
     if !nemesis.wait_for(MATCH, has_joined).await? {
-        return Ok(Err("the follower did not join the ISR in time".to_owned()));
+        return Ok(Err("the follower did not join the ISR in time".into()));
     }
     nemesis.await_match(WRITES).await;
     nemesis.add_rule(&rule_for(Kafka::UNHEARD_FOLLOWER, leader, follower))?;
@@ -88,12 +88,12 @@ pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>)
     kafka.await_health(nemesis).await?;
     let mut client = kafka.client("late");
     let Some((group, leader)) = group_beside_controller(&mut client).await else {
-        return Ok(Err("no coordinator was found beside the controller".to_owned()));
+        return Ok(Err("no coordinator was found beside the controller".into()));
     };
     let (late, other) = (&kafka.partitions[..1], &kafka.partitions[1..2]);
     // Without an offset the group could expire meanwhile.
     if let Err(failure) = commit(&mut client, leader, &group, other).await {
-        return Ok(Err(format!("its first commit failed: {failure}")));
+        return Ok(Err(format!("its first commit failed: {failure}").into()));
     }
     // Holding the request could hold up the broker's heartbeats too.
     nemesis.add_rule(&format!("error REQUEST_TIMED_OUT all AlterPartition request from n{leader}"))?;
@@ -104,12 +104,10 @@ pub(super) async fn pending_shrink(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>)
     let is_current =
         kafka.shared.support().version_2 && kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL);
     if !is_current {
-        return Ok(Err("its check of offsets needs Kafka 4 and the drawn settings".to_owned()));
+        return Ok(Err("its check of offsets needs Kafka 4 and the drawn settings".into()));
     }
     if !matches!(result, Err(Failure::Code(_))) {
-        return Ok(
-            Err("the coordinator reported no timeout for a commit that was not replicated".to_owned()),
-        );
+        return Ok(Err("the coordinator reported no timeout for a commit that was not replicated".into()));
     }
 
     // A later commit of the group is behind that one in the log, so it settles its outcome.

@@ -21,7 +21,7 @@ use super::{EXPIRY_INTERVAL, Kafka};
 use crate::application::{PROTOCOL_TYPE, consumer_protocol};
 use crate::features::api_versions;
 use crate::workload::scripts::run_apart;
-use crate::workload::{Completed, Nemesis, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
 
 pub(super) const TRANSACTION_VERSION: &str = "transaction.version";
 
@@ -79,11 +79,11 @@ pub(super) fn transactional_id(client: &Client) -> Str {
 fn is_possible(kafka: &Kafka) -> Completed {
     let (context, support) = (&kafka.shared.context, kafka.shared.support());
     if context.nodes().len() > 1 {
-        Err("a cluster with one node is needed".to_owned())
+        Err(Reason::needs("a cluster with one node"))
     } else if !support.is_current || !support.version_2 {
-        Err("it needs the APIs of Kafka 4.1 and transaction.version 2".to_owned())
+        Err("it needs the APIs of Kafka 4.1 and transaction.version 2".into())
     } else if !context.settings.contains_key(EXPIRY_INTERVAL) {
-        Err(format!("the launch file does not pass {EXPIRY_INTERVAL} on"))
+        Err(format!("the launch file does not pass {EXPIRY_INTERVAL} on").into())
     } else {
         Ok(())
     }
@@ -137,7 +137,7 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let completed = match is_possible(kafka) {
-        Ok(()) if !nemesis.can(Capability::Processes) => Err("nodes cannot be killed".to_owned()),
+        Ok(()) if !nemesis.can(Capability::Processes) => Err("nodes cannot be killed".into()),
         Ok(()) => play(kafka, nemesis).await?,
         impossible => impossible,
     };
@@ -163,7 +163,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
         Err(failure)
             if failure.is_unsupported() || failure == Failure::Code(ErrorCode::INVALID_UPDATE_VERSION) =>
         {
-            Ok(Err(format!("{TRANSACTION_VERSION} cannot be lowered: {failure}")))
+            Ok(Err(format!("{TRANSACTION_VERSION} cannot be lowered: {failure}").into()))
         }
         Err(failure) => Err(failure.to_string()),
     };

@@ -10,7 +10,7 @@ use super::{Kafka, view};
 use crate::wire::describe_quorum;
 use crate::workload::recorder::lock;
 use crate::workload::schedule::{FAILOVER, MATCH};
-use crate::workload::{Completed, Nemesis, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
 
 /// A controller with an uncommitted tail is elected again, after a successor that replicated nothing. That one then
 /// returns with records of an epoch which the leader lacks.
@@ -18,11 +18,11 @@ pub(super) async fn skip_epoch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> 
     let has_faults = nemesis.can(Capability::Processes) && nemesis.can(Capability::Links);
     // With more voters, another could win.
     if nemesis.voters() != 3 || !has_faults || !nemesis.has_proxies() {
-        return Ok(Err("a cluster with three voters, proxies, kills and cuts is needed".to_owned()));
+        return Ok(Err(Reason::needs("a cluster with three voters, proxies, kills and cuts")));
     }
     kafka.await_health(nemesis).await?;
     let controller = || lock(&kafka.shared.view).controller();
-    let Some(first) = controller() else { return Ok(Err("the controller is not a broker".to_owned())) };
+    let Some(first) = controller() else { return Ok(Err("the controller is not a broker".into())) };
     nemesis.isolate(&[first])?;
     kafka.write_metadata(first).await;
     nemesis.add_rule("drop all Fetch response topic=__cluster_metadata records=yes")?;
@@ -42,7 +42,7 @@ pub(super) async fn skip_epoch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> 
     nemesis.repair()?;
     kafka.await_health(nemesis).await?;
     check_description(kafka, nemesis).await?;
-    Ok(successor.map(drop).ok_or_else(|| "no proxy saw a new controller replicate".to_owned()))
+    Ok(successor.map(drop).ok_or_else(|| "no proxy saw a new controller replicate".into()))
 }
 
 /// A controller that may have led before must describe the progress of this epoch (KIP-836).

@@ -21,7 +21,7 @@ use super::scripts::{BROKER, DELETE, SET, TOPICS};
 use super::topic_settings::{OF_BROKER, OF_CLUSTER, alter, compare, describe, values};
 use super::topics::{NewTopic, create_topic};
 use super::{Kafka, RETENTION_MINUTES};
-use crate::workload::{Completed, Nemesis, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
 
 const PER_ADDRESS: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
@@ -49,11 +49,11 @@ struct Changes<'a, 'n> {
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let (context, nodes) = (&kafka.shared.context, nemesis.all());
     let completed = if nodes.len() > 2 {
-        Err("a cluster with one or two nodes is needed".to_owned())
+        Err(Reason::needs("a cluster with one or two nodes"))
     } else if !kafka.shared.support().is_current {
-        Err("it needs the APIs of Kafka 4.1".to_owned())
+        Err("it needs the APIs of Kafka 4.1".into())
     } else if !context.settings.contains_key(RETENTION_MINUTES) {
-        Err(format!("the launch file does not pass {RETENTION_MINUTES} on"))
+        Err(format!("the launch file does not pass {RETENTION_MINUTES} on").into())
     } else {
         kafka.await_health(nemesis).await?;
         let (client, node, id) = (kafka.client("admin"), nodes[0], context.ids[&nodes[0]].to_string());
@@ -94,7 +94,7 @@ impl Changes<'_, '_> {
             client.version::<JoinGroupRequest>(node, JOINS_AT_ONCE).await,
         ];
         if let Some(lack) = versions.into_iter().filter_map(Result::err).find(Failure::is_unsupported) {
-            return Ok(Err(lack.to_string()));
+            return Ok(Err(lack.to_string().into()));
         }
         self.change_defaults().await?;
         self.limit_connections().await.map(Ok)
@@ -204,7 +204,7 @@ impl Changes<'_, '_> {
         self.await_room(OVERRIDES, FEW + 1..=MANY, 2 * TIMEOUT).await?;
         // Among several, Kafka exempts the listener that brokers use.
         let has_one_listener = self.has_one_listener().await?;
-        let need = (!has_one_listener).then(|| "a broker with one listener is needed".to_owned());
+        let need = (!has_one_listener).then(|| Reason::needs("a broker with one listener"));
         self.kafka.shared.context.statuses.record_sequence("total-connection-limit", need);
         if has_one_listener {
             self.alter(OF_BROKER, SET, &[(IN_TOTAL, &few)]).await?;

@@ -10,13 +10,13 @@ use super::client::{Client, Failure, TIMEOUT, check};
 use super::scripts::TOPICS;
 use super::{Kafka, view};
 use crate::workload::recorder::lock;
-use crate::workload::{Completed, FAILS_OVER, Nemesis, Stop, Workload};
+use crate::workload::{Completed, FAILS_OVER, Nemesis, Reason, Stop, Workload};
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let completed = if nemesis.voters() < 3 || !nemesis.can(Capability::Processes) {
-        Err("a cluster with three voters that can be killed is needed".to_owned())
+        Err(Reason::needs("a cluster with three voters that can be killed"))
     } else if !kafka.shared.support().is_current {
-        Err("it needs the APIs of Kafka 4.1".to_owned())
+        Err("it needs the APIs of Kafka 4.1".into())
     } else {
         play(kafka, nemesis).await?
     };
@@ -40,7 +40,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
         Ok(()) => Err("it succeeds again and again".to_owned()),
     };
     if let Err(why) = nemesis.require(TOPICS, &format!("UnregisterBroker for n{lost}"), is_decided).await? {
-        return nemesis.repair().map(|()| Err(why));
+        return nemesis.repair().map(|()| Err(why.into()));
     }
     for node in nemesis.others(lost) {
         let is_gone = async || match lists(&mut client, node, lost).await {

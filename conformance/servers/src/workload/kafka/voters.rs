@@ -22,7 +22,7 @@ use super::scripts::TOPICS;
 use crate::features::Features;
 use crate::wire::describe_quorum;
 use crate::workload::scripts::sorted;
-use crate::workload::{Completed, FAILS_OVER, Nemesis, Requirement, Stop, Workload};
+use crate::workload::{Completed, FAILS_OVER, Nemesis, Reason, Requirement, Stop, Workload};
 
 const KNOWS_VOTERS: Requirement =
     ("kraft/voters/2", "that a node's voters are those of the last change, also one that it has missed");
@@ -50,11 +50,11 @@ struct Changes<'a, 'n> {
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let completed = if nemesis.voters() < 3 {
-        Err("a cluster with three voters is needed".to_owned())
+        Err(Reason::needs("a cluster with three voters"))
     } else if !nemesis.can(Capability::Processes) || !nemesis.can(Capability::Links) {
-        Err("it needs kills and cuts".to_owned())
+        Err("it needs kills and cuts".into())
     } else if !kafka.shared.support().is_current {
-        Err("it needs the APIs of Kafka 4.1".to_owned())
+        Err("it needs the APIs of Kafka 4.1".into())
     } else {
         kafka.await_health(nemesis).await?;
         Changes { kafka, nemesis, client: kafka.client("voters") }.play().await?
@@ -143,8 +143,8 @@ impl Changes<'_, '_> {
         let (first, mut voters) =
             match self.nemesis.require(TOPICS, "the upgrade to kraft.version 1", is_decided).await? {
                 Ok((quorum, voters)) if voters.len() >= 3 => (quorum, voters),
-                Ok(_) => return Ok(Err("the quorum has fewer than three voters".to_owned())),
-                Err(failure) => return Ok(Err(failure.to_string())),
+                Ok(_) => return Ok(Err("the quorum has fewer than three voters".into())),
+                Err(failure) => return Ok(Err(failure.to_string().into())),
             };
         voters.sort_by_key(|voter| voter.id != first.leader_id);
         let (all, removed) = (voter_ids(&first), voters.remove(voters.len() - 1));
@@ -155,7 +155,7 @@ impl Changes<'_, '_> {
         let rest: Vec<i32> = all.iter().copied().filter(|id| *id != removed.id).collect();
         let quorum = self.change(&removed, &rest).await?;
         if quorum.leader_epoch != first.leader_epoch {
-            return Ok(Err("an unplanned election came between".to_owned()));
+            return Ok(Err("an unplanned election came between".into()));
         }
         let began = Instant::now();
         while began.elapsed() < UNTIL_SNAPSHOT {

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
 use super::recorder::lock;
-use super::{Context, Nemesis, Requirement, Stop, Workload};
+use super::{Context, Nemesis, Reason, Requirement, Stop, Workload};
 use attempt::Progress;
 pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
@@ -140,11 +140,12 @@ async fn judge<W: Scripted>(
                     continue;
                 }
                 Some(Err(End::Unsupported(why))) => {
-                    statuses.record_script(&script.name, Some(why));
+                    statuses.record_script(&script.name, Some(why.into()));
                     continue;
                 }
                 Some(Err(End::NotDrawn(what))) => {
-                    statuses.record_script(&script.name, Some(format!("a cluster with {what} is needed")));
+                    statuses
+                        .record_script(&script.name, Some(Reason::Needs(format!("a cluster with {what}"))));
                     continue;
                 }
                 Some(Err(End::Wrong { step, found })) => {

@@ -12,7 +12,7 @@ use super::session::{Reply, Session};
 use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
 use crate::workload::own_rule::OwnRule;
 use crate::workload::schedule::rule_for;
-use crate::workload::{Completed, Requirement};
+use crate::workload::{Completed, Reason, Requirement};
 
 /// How many reads are in flight at once.
 const BATCH: usize = 64;
@@ -113,7 +113,7 @@ impl ZooKeeper {
     /// Lets megabytes of writes commit at once. Each server must then have them, although no later write follows.
     async fn commit_at_once(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
         let Some(leader) = self.leaders().into_values().next() else {
-            return Ok(Err("no server said that it leads".to_owned()));
+            return Ok(Err("no server said that it leads".into()));
         };
         let mut path = String::new();
         let messages = nemesis.messages();
@@ -146,7 +146,7 @@ impl ZooKeeper {
     async fn sync_behind_backlog(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
         let leader = self.leaders().into_values().next();
         let Some(leader) = leader.filter(|_| self.context.voters >= 3 && nemesis.has_proxies()) else {
-            return Ok(Err("an ensemble with three voters and proxies is needed".to_owned()));
+            return Ok(Err(Reason::needs("an ensemble with three voters and proxies")));
         };
         let learner = self.requests.pick(&nemesis.others(leader));
         let mut reader = Session::new(&self.context, "laggard", TIMEOUT);
@@ -162,7 +162,10 @@ impl ZooKeeper {
         nemesis.record_release();
         reader.close().await;
         self.await_health(nemesis).await?;
-        Ok(written.and(read).map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}")))
+        Ok(written
+            .and(read)
+            .map(drop)
+            .map_err(|why| format!("it may have outlasted `syncLimit`: {why}").into()))
     }
 
     /// Writes arrive while earlier ones are flushed, and none follows them. A retry would set them going, so a whole series must succeed.

@@ -15,6 +15,7 @@ use super::requests::{on, sync};
 use super::scripts::{CURRENT, SESSIONS};
 use super::session::Session;
 use super::{ALL_CONNECTIONS, CONNECTIONS, CONNECTIONS_MAX, Completed, Nemesis, Stop, Workload, ZooKeeper};
+use crate::workload::Reason;
 
 /// How many sessions expire together, and how many clients open them.
 const CROWD: usize = 1200;
@@ -28,8 +29,8 @@ impl ZooKeeper {
         let (statuses, nodes) = (self.context.statuses.clone(), nemesis.all());
         let can_play = |sizes: RangeInclusive<usize>, what| match self.requests.layout.release >= CURRENT {
             true if sizes.contains(&nodes.len()) => Ok(()),
-            true => Err(format!("an ensemble of {what} is needed")),
-            false => Err("the servers do not report 3.9 or later".to_owned()),
+            true => Err(Reason::Needs(format!("an ensemble of {what}"))),
+            false => Err("the servers do not report 3.9 or later".into()),
         };
         for (name, key, mut played) in [
             ("connection-limit", CONNECTIONS, can_play(1..=1, "one server")),
@@ -59,7 +60,7 @@ impl ZooKeeper {
         if let Some(key) =
             [CONNECTIONS, key].into_iter().find(|key| !self.context.settings.contains_key(*key))
         {
-            return Ok(Err(format!("the launch file does not pass {key} on")));
+            return Ok(Err(format!("the launch file does not pass {key} on").into()));
         }
         let address = &self.context.addresses[&node];
         // ZooKeeper counts a connection a moment after it has accepted it, so the limit is not exact.
@@ -89,7 +90,7 @@ impl ZooKeeper {
     /// A new leader restarts all timeouts, so abandoned sessions expire in the same tick.
     async fn expire_crowd(&mut self, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<Completed, Stop> {
         if !nemesis.can(Capability::Processes) {
-            return Ok(Err("servers cannot be killed".to_owned()));
+            return Ok(Err("servers cannot be killed".into()));
         }
         let parent = self.requests.path("crowd");
         let create = async || self.session.call_on(node, vec![Op::Create(on(&parent))]).await;
@@ -132,6 +133,6 @@ impl ZooKeeper {
         nemesis.require(EXPIRES, &format!("{created} abandoned sessions to expire"), have_expired).await?;
         Ok((created == CROWD)
             .then_some(())
-            .ok_or_else(|| format!("only {created} of {CROWD} sessions got a znode in time")))
+            .ok_or_else(|| format!("only {created} of {CROWD} sessions got a znode in time").into()))
     }
 }

@@ -13,7 +13,7 @@ use super::requests::ping;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
 use crate::workload::nemesis::RECOVERY;
 use crate::workload::schedule::{MATCH, rule_for};
-use crate::workload::{Completed, FAILS_OVER, RECOVERS};
+use crate::workload::{Completed, FAILS_OVER, RECOVERS, Reason};
 
 /// A synchronisation that takes longer than a short `syncLimit`, and far less than `initLimit`.
 const SLOW_SYNCHRONISATION: &str = "delay 2700ms all NEWLEADER";
@@ -34,8 +34,8 @@ impl ZooKeeper {
     pub(super) async fn rejoin(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<u32, Stop> {
         let (statuses, is_possible) =
             (self.context.statuses.clone(), self.context.voters >= 3 && nemesis.has_proxies());
-        let need = "an ensemble with three voters and proxies is needed";
-        statuses.record_sequence("rejoins", (!is_possible).then(|| need.to_owned()));
+        let need = Reason::needs("an ensemble with three voters and proxies");
+        statuses.record_sequence("rejoins", (!is_possible).then_some(need));
         if !is_possible {
             return Ok(0);
         }
@@ -43,13 +43,12 @@ impl ZooKeeper {
         for (is_first, is_idle) in [(false, false), (true, false), (false, true), (true, true)] {
             self.lose_tail(nemesis, is_first, is_idle).await?;
         }
-        let not_drawn = || Some("no ensemble drew it".to_owned());
         if self.requests.one_in(4) {
-            statuses.record_sequence("slow-synchronisation", not_drawn());
+            statuses.record_sequence("slow-synchronisation", Some(Reason::NotDrawn));
             statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
             return Ok(USUAL_CHANGES + SILENT_CHANGES);
         }
-        statuses.record_sequence("paused-new-leader", not_drawn());
+        statuses.record_sequence("paused-new-leader", Some(Reason::NotDrawn));
         statuses.record_sequence("slow-synchronisation", None);
         self.synchronise_slowly(nemesis).await?;
         Ok(USUAL_CHANGES)
@@ -85,9 +84,7 @@ impl ZooKeeper {
             if written.is_ok() || !is_ready || !is_prompt {
                 self.require_service(nemesis, &all, 0).await?;
                 let is_judged = is_ready && written.is_ok();
-                return Ok(is_judged
-                    .then_some(())
-                    .ok_or_else(|| "the follower joined too slowly".to_owned()));
+                return Ok(is_judged.then_some(()).ok_or_else(|| "the follower joined too slowly".into()));
             }
         }
         let found =
@@ -197,7 +194,7 @@ impl ZooKeeper {
         nemesis.release();
         nemesis.repair()?;
         let is_played = ends.is_some_and(|ends| ends.len() == 2);
-        Ok(is_played.then_some(()).ok_or_else(|| "no proxy saw a leader establish its epoch".to_owned()))
+        Ok(is_played.then_some(()).ok_or_else(|| "no proxy saw a leader establish its epoch".into()))
     }
 }
 

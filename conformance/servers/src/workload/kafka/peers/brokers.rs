@@ -91,7 +91,7 @@ pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> R
             };
         let (step, found) = match end {
             Err(End::Wrong { step, found }) => (step, found),
-            Err(End::Unsupported(why)) => return Ok(Err(why)),
+            Err(End::Unsupported(why)) => return Ok(Err(why.into())),
             _ => return Ok(Ok(())),
         };
         last = format!("played brokers: {step}: {found}");

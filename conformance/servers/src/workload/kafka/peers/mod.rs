@@ -21,7 +21,7 @@ use super::Kafka;
 use super::client::{Client, Failure, TIMEOUT};
 use super::voters::{cluster_id, describe};
 use crate::features::api_versions;
-use crate::workload::{Completed, Nemesis, Requirement, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 use messages::{QuorumRequest, Replica, Reply};
 
 const BROKERS: &str = "played-brokers";
@@ -83,14 +83,14 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     record(&[BROKERS], brokers::run(&mut client, nemesis).await?);
 
     if nemesis.voters() < 3 || !nemesis.can(Capability::Processes) {
-        let why = "a cluster with three voters that can be killed is needed";
-        record(&[FOLLOWERS, CANDIDATES], Err(why.to_owned()));
+        let why = Reason::needs("a cluster with three voters that can be killed");
+        record(&[FOLLOWERS, CANDIDATES], Err(why));
         return Ok(());
     }
     candidates::ask_live_voters(&mut client, nemesis).await?;
     let cluster = Cluster::find(&mut client, nemesis).await?;
     if cluster.followers.len() < 2 {
-        record(&[FOLLOWERS, CANDIDATES], Err("the quorum has fewer than three voters".to_owned()));
+        record(&[FOLLOWERS, CANDIDATES], Err("the quorum has fewer than three voters".into()));
         return Ok(());
     }
     // The proxies cannot count the played voters.
@@ -112,10 +112,10 @@ async fn is_possible(
     client: &mut Client,
 ) -> Result<Completed, Stop> {
     let Some(node) = kafka.shared.context.controllers.keys().next() else {
-        return Ok(Err("the launch file has no port named controller".to_owned()));
+        return Ok(Err("the launch file has no port named controller".into()));
     };
     if !kafka.shared.support().is_current {
-        return Ok(Err("it needs the APIs of Kafka 4.1".to_owned()));
+        return Ok(Err("it needs the APIs of Kafka 4.1".into()));
     }
     kafka.await_health(nemesis).await?;
     let mut peer = client.peer();
@@ -129,7 +129,7 @@ async fn is_possible(
         Err(failure) if !failure.is_unsupported() && !matches!(failure, Failure::Unsent(_)) => {
             Err(failure.to_string())
         }
-        result => Ok(result.map_err(|failure| failure.to_string())),
+        result => Ok(result.map_err(|failure| failure.to_string().into())),
     };
     nemesis.until("a description of the quorum", is_decided).await
 }
@@ -137,7 +137,7 @@ async fn is_possible(
 fn completed(played: Result<(), Halt>) -> Result<Completed, Stop> {
     match played {
         Ok(()) => Ok(Ok(())),
-        Err(Halt::LeftOut(why)) => Ok(Err(why)),
+        Err(Halt::LeftOut(why)) => Ok(Err(why.into())),
         Err(Halt::Stop(stop)) => Err(stop),
     }
 }

@@ -86,7 +86,7 @@ impl Peers {
         let are_free =
             async || self.proxy_ports.iter().all(|(host, port)| TcpListener::bind(host, *port, 8).is_ok());
         if !nemesis.wait_for(10 * QUIET, are_free).await? {
-            return Ok(Err(format!("the suite cannot listen in place of n{LEADER}'s proxies")));
+            return Ok(Err(format!("the suite cannot listen in place of n{LEADER}'s proxies").into()));
         }
         let snapshot = self.snapshot.take();
         let replace_history = async || {

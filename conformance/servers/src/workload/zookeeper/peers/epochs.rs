@@ -210,11 +210,11 @@ impl Peers {
             self.snapshot = Some(first);
             Ok(())
         } else {
-            Err("the leader sent empty learners no snapshot".to_owned())
+            Err("the leader sent empty learners no snapshot".into())
         };
         // ZooKeeper may report the start of an epoch, which is no transaction.
         if own.zxid as u32 == 0 {
-            return Ok([compared, Err("the leader's last epoch had no transaction".to_owned())]);
+            return Ok([compared, Err("the leader's last epoch had no transaction".into())]);
         }
         match self.join(self.asker, own.epoch, own.zxid + 1).await?.receive().await? {
             Some((packet::TRUNC | packet::SNAP, zxid, _)) if zxid <= own.zxid => Ok([compared, Ok(())]),

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::connection::{Broken, Connection, frame};
 use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
-use crate::workload::{Completed, Requirement};
+use crate::workload::{Completed, Reason, Requirement};
 use wire::{LOOKING, PATIENCE, QUIET, Vote, greeting};
 
 /// The server that is tested. With the lowest id, it keeps the election connections that its peers open.
@@ -94,7 +94,7 @@ pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> 
     // Older releases have other rules for elections.
     let completed = match workload.requests.layout.release >= CURRENT {
         true => play(workload, nemesis).await?,
-        false => Err("the servers do not report 3.9 or later".to_owned()),
+        false => Err("the servers do not report 3.9 or later".into()),
     };
     workload.context.statuses.record_sequence("played-peers", completed.err());
     Ok(())
@@ -106,11 +106,11 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         || !nemesis.can(Capability::Processes)
         || !nemesis.messages().is_some_and(|it| it.has_seen_zab())
     {
-        return Ok(Err("an ensemble with three voters, kills and proxies that see Zab is needed".to_owned()));
+        return Ok(Err(Reason::needs("an ensemble with three voters, kills and proxies that see Zab")));
     }
     let ports = |&node| Some((node, [nemesis.port(node, "election")?, nemesis.port(node, "quorum")?]));
     let Some(ports) = all.iter().map(ports).collect() else {
-        return Ok(Err("the launch file has no ports named `election` and `quorum`".to_owned()));
+        return Ok(Err("the launch file has no ports named `election` and `quorum`".into()));
     };
     let mut peers = Peers {
         ports,
@@ -126,10 +126,10 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     nemesis.kill(&nemesis.others(SERVER))?;
     let (host, port) = &peers.ports[&LEADER][1];
     if let Err(error) = highwater_net::TcpListener::bind(host, *port, 8) {
-        return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}")));
+        return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}").into()));
     }
     if !nemesis.wait_for(CONTACT, async || peers.new_round().await.is_ok()).await? {
-        return Ok(Err("the server that is left did not answer the suite's votes".to_owned()));
+        return Ok(Err("the server that is left did not answer the suite's votes".into()));
     }
     let record =
         |name, completed: Completed| workload.context.statuses.record_sequence(name, completed.err());
@@ -157,7 +157,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     let client_address = &workload.context.addresses[&SERVER];
     let committed = follow(&mut peers, nemesis, client_address).await?;
     let needs = |peer: Option<Node>, what| {
-        peer.map_or_else(|| Err(format!("an ensemble with {what} is needed")), |_| committed.clone())
+        peer.map_or_else(|| Err(Reason::Needs(format!("an ensemble with {what}"))), |_| committed.clone())
     };
     record("played-observer", needs(peers.observer, "an observer"));
     record("played-reconnections", needs(peers.repeater(), "four voters"));
@@ -202,7 +202,7 @@ async fn follow(
     drop(learners.decisive);
     let steps_down = async || peers.follow_as_minority(&mut learners.others).await;
     nemesis.require(STEPS_DOWN, &what("step down"), steps_down).await?;
-    Ok(is_early.map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}")))
+    Ok(is_early.map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}").into()))
 }
 
 fn restart(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

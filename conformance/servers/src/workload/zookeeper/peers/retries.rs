@@ -21,13 +21,13 @@ impl Peers {
         ports.push(self.ports[&LEADER][0].clone());
         restart(nemesis)?;
         if !nemesis.wait_for(CONTACT, async || self.ask().await.is_ok()).await? {
-            return Ok(Err("the server was too slow to restart".to_owned()));
+            return Ok(Err("the server was too slow to restart".into()));
         }
         nemesis.sleep(QUIET / 3).await?;
         let listeners = ports.iter().map(|(host, port)| TcpListener::bind(host, *port, 8));
         let mut listeners: Vec<_> = match listeners.collect() {
             Ok(listeners) => listeners,
-            Err(error) => return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}"))),
+            Err(error) => return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}").into())),
         };
         let connects = async || {
             let accepted = timeout(QUIET, accept(&mut listeners, "election")).await;
