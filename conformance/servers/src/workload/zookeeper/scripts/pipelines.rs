@@ -63,7 +63,9 @@ pub(super) async fn pipelined_errors(s: &mut Script) -> Step {
                 expected,
             )?;
         }
-        client.post(vec![set(&s.root), auth("unknown", "alice"), create(&path)]).await?;
+        // ZooKeeper reads on whenever it has sent another response, even while it closes the connection.
+        let mut client = s.open(Some(node)).await?;
+        client.post(vec![auth("unknown", "alice"), create(&path)]).await?;
         s.attempt.note_wait("the end of a connection after AuthFailed".to_owned())?;
         eventually!(s, "whether AuthFailed has closed the connection", client.receive().await.is_err(), true);
         same(
