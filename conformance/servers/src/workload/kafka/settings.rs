@@ -2,6 +2,7 @@
 
 use fastrand::Rng;
 
+use super::last_settings::OFFSET_RETENTION;
 use super::topics::UNCLEAN_ELECTION;
 use super::{MEMBERS_MAX, consumer_members};
 
@@ -44,6 +45,8 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         (RETENTION_INTERVAL, "500".to_owned()),
         // Nothing is old enough to expire.
         (EXPIRY_INTERVAL, "2000".to_owned()),
+        // `last_settings` lowers it. A broker that refuses it must do so at its first start, which is no violation.
+        (OFFSET_RETENTION.0, "10080".to_owned()),
         ("transaction.remove.expired.transaction.cleanup.interval.ms", "2000".to_owned()),
         ("producer.id.expiration.check.interval.ms", "500".to_owned()),
         (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
