@@ -127,6 +127,10 @@ impl SimulatedNodes {
         for id in ids {
             if timeout(within, nodes.running[id].serves.notified()).await.is_err() {
                 nodes.check()?;
+                // The workload reports an observer that cannot join a working quorum (clients/recovery/7).
+                if servers.launch.is_ensemble() && non_voters.contains(id) {
+                    continue;
+                }
                 return Err(Fault::Broken(format!("n{id} does not serve within {within:?} of virtual time")));
             }
         }

@@ -315,7 +315,11 @@ pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i3
             }
         };
         if Instant::now() >= deadline {
-            return Err(nodes.never_ready(id, why));
+            // The workload reports an observer that cannot join a working quorum (clients/recovery/7).
+            return match leaders[..] {
+                [leader] if missing.iter().all(|id| nodes.non_voters().contains(id)) => Ok(leader),
+                _ => Err(nodes.never_ready(id, why)),
+            };
         }
         std::thread::sleep(LOOK);
     }

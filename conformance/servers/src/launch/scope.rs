@@ -83,7 +83,7 @@ pub(crate) struct Layout {
     pub(super) used: RefCell<BTreeSet<String>>,
 }
 
-/// Settings, under Kafka's names, that nodes also get from their next start on. Clones share them.
+/// Settings, under Kafka's or ZooKeeper's names, that nodes also get from their next start on. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LaterSettings(Arc<OnceLock<BTreeMap<String, String>>>);
 
@@ -182,7 +182,10 @@ impl<'a> Scope<'a> {
         }
         if let (Some(prefix), ProcessRef::Node(_)) = (&self.launch.file.settings.env_prefix, self.who) {
             for (key, value) in &self.layout.settings {
-                command.env(format!("{prefix}{}", key.to_uppercase().replace(['.', '-'], "_")), value);
+                command.env(
+                    format!("{prefix}{}", key.to_uppercase().replace(['.', '-'], "_")),
+                    self.of_setting(value),
+                );
             }
         }
         Ok(command)
@@ -262,13 +265,18 @@ impl<'a> Scope<'a> {
             }
             .to_owned(),
             "key" => setting?.0.to_owned(),
-            "value" => setting?.1.to_owned(),
+            "value" => self.of_setting(setting?.1),
             _ => match (self.launch.vars.get(name), name.strip_prefix("service.")) {
                 (Some(value), _) => value.clone(),
                 (None, Some(rest)) => self.of_service(rest)?,
                 (None, None) => self.of_site(self.site(), name)?,
             },
         })
+    }
+
+    /// A setting can name a path in each node's own directory.
+    fn of_setting(&self, value: &str) -> String {
+        value.replace("{{dir}}", &self.site().dir.display().to_string())
     }
 
     fn of_service(&self, path: &str) -> Result<String, String> {

@@ -16,6 +16,7 @@ mod requests;
 mod rest;
 mod scripts;
 mod session;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -57,6 +58,8 @@ const ALL_CONNECTIONS: &str = "maxCnxns";
 
 /// Far more than the clients have open at once, and far fewer than they open.
 const CONNECTIONS_MAX: usize = 300;
+
+const LOG_DIRECTORY: &str = "dataLogDir";
 
 const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
 
@@ -161,6 +164,10 @@ impl Workload for ZooKeeper {
                 ("commitLogCount", "5000"),
                 ("snapshotSizeFactor", "0.33"),
             ]);
+        }
+        // A wipe empties it with the rest of the node's directory.
+        if matches!(seed % 4, 1 | 2) {
+            drawn.insert(LOG_DIRECTORY, "{{dir}}/transactions");
         }
         // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
         if drawn["snapCount"] == FEWEST_TRANSACTIONS {
@@ -296,6 +303,7 @@ impl Workload for ZooKeeper {
         }
         scripts::run(&mut self, nemesis).await?;
         self.try_limits(nemesis).await?;
+        self.change_settings(nemesis).await?;
         peers::run(&self, nemesis).await
     }
 }

@@ -11,6 +11,8 @@ mod pipelines;
 mod refusals;
 mod sessions;
 mod snapshots;
+mod stability;
+mod sweeps;
 mod watch_tables;
 mod watches;
 mod words;
@@ -24,7 +26,7 @@ use super::ZooKeeper;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
-pub(super) use words::metric;
+pub(super) use words::{metric, number};
 
 /// Earlier releases lack some requests, and check fewer ACLs.
 pub(super) const CURRENT: (u32, u32) = (3, 9);
@@ -41,6 +43,7 @@ impl Scripted for ZooKeeper {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
         ZNODES => znodes::{built_in_znodes};
         ZNODES => words::{monitored_counts};
+        ZNODES => sweeps::{due_together};
         ZNODES => refusals::{odd_requests};
         ZNODES => pipelines::{refilled_container};
         ZNODES => snapshots::{fuzzy_snapshot};
@@ -57,6 +60,8 @@ impl Scripted for ZooKeeper {
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
         SESSIONS => words::{listed_sessions};
+        SESSIONS => words::{reported_settings};
+        SESSIONS => stability::{steady_servers};
     };
 
     const SNAPSHOT_SCRIPT: &str = "long-pipeline";

@@ -1,13 +1,15 @@
 //! Scripts about what the four-letter words report, where that is exact in ZooKeeper.
 
 use highwater_conformance_history::operation::Node;
+use highwater_jute::connect::ConnectRequest;
 use highwater_jute::request::{SetDataRequest, watcher};
 use highwater_jute::{CreateMode, Request};
 
-use super::client::{Client, Script, create, create_as, delete, exists, multi, watching};
+use super::client::{Client, Script, create, create_as, delete, exists, multi, new_session, watching};
 use super::watches::{PERSISTENT, RECURSIVE, add, of_kind};
-use crate::workload::scripts::{End, Stage, Step, eventually, sleep_ms, sorted, wrong};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 use crate::workload::zookeeper::connection::{Report, ask_word};
+use crate::workload::zookeeper::{CONNECTIONS, LOG_DIRECTORY};
 
 const COUNTS: [&str; 5] =
     ["znode_count", "ephemerals_count", "approximate_data_size", "watch_count", "global_sessions"];
@@ -16,7 +18,7 @@ const COUNTS: [&str; 5] =
 const POLLS: usize = 5;
 
 /// The rest of the line that begins with `key`.
-pub(super) fn number(answer: &str, key: &str) -> Option<i64> {
+pub(in crate::workload::zookeeper) fn number(answer: &str, key: &str) -> Option<i64> {
     answer.lines().find_map(|line| line.strip_prefix(key))?.trim().parse().ok()
 }
 
@@ -173,6 +175,31 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
         );
         client.ok("a session", Request::CloseSession(())).await?;
         eventually!(s, "a closed session in wchc, wchp, dump and cons", listed(s).await?, Default::default());
+    }
+    Ok(())
+}
+
+/// `conf` has each server's role, the drawn settings, and the bounds that sessions get.
+pub(super) async fn reported_settings(s: &mut Script) -> Step {
+    for (place, node) in s.context.nodes().into_iter().enumerate() {
+        let answer = s.word(node, "conf").await?;
+        let mut expected = vec![("peerType", i64::from(place >= s.context.voters))];
+        expected
+            .extend(s.context.settings.get(CONNECTIONS).and_then(|it| Some((CONNECTIONS, it.parse().ok()?))));
+        for (key, timeout) in [("minSessionTimeout", 1), ("maxSessionTimeout", i32::MAX)] {
+            let client = s.connect(Some(node), ConnectRequest { timeout, ..new_session() }).await?;
+            expected.push((key, client.session.timeout.into()));
+        }
+        for (key, value) in expected {
+            // A standalone server has no role.
+            let found = number(&answer, &format!("{key}=")).unwrap_or(value);
+            same(&format!("{key} in conf"), found, value)?;
+        }
+        let [data, log] =
+            ["dataDir=", "dataLogDir="].map(|key| answer.lines().find_map(|line| line.strip_prefix(key)));
+        if s.context.settings.contains_key(LOG_DIRECTORY) {
+            same("whether conf has dataDir as dataLogDir", data.is_some() && data == log, false)?;
+        }
     }
     Ok(())
 }
