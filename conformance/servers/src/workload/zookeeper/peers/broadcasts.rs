@@ -11,16 +11,16 @@ use highwater_jute::{ErrorCode, OpCode, Transaction, Txn, TxnHeader};
 use highwater_net::TcpListener;
 use tokio::time::sleep;
 
-use super::wire::{Link, QUIET, SIGNATURE, write_packet};
+use super::wire::{FOLLOWING, Link, QUIET, SIGNATURE, Vote, write_packet};
 use super::{LATER_ANSWER, LEADER, Nemesis, Peers, Played, SYNCHRONISES, Stop, restart, same, what, widen};
 use crate::workload::zookeeper::connection::Report;
 use crate::workload::{Completed, Requirement};
 
-const KEEPS_UP: Requirement =
+pub(super) const KEEPS_UP: Requirement =
     ("zab/sync/14", "that a learner takes the proposals and commits that arrive while it joins");
 
 /// How many proposals are sent at once, and stay uncommitted until the next ones.
-const BATCH: i64 = 8;
+pub(super) const BATCH: i64 = 8;
 
 /// How many batches follow UPTODATE. With the smallest `snapCount`, two snapshots or more fall before the restart, and one or two after.
 const BEFORE_RESTART: usize = 40;
@@ -34,17 +34,18 @@ const POLLS: usize = 50;
 
 /// How a synchronisation begins.
 #[derive(Clone, Copy)]
-enum Start<'a> {
+pub(super) enum Start<'a> {
     Diff,
     Truncate(i64),
-    Snapshot(&'a [u8]),
+    /// A tree, and its zxid given the server's last one and the start of the new epoch.
+    Snapshot(&'a [u8], fn(i64, i64) -> i64),
 }
 
 /// The leader's end of a link.
-struct Broadcast {
+pub(super) struct Broadcast {
     link: Link,
     unsent: Vec<u8>,
-    proposed: i64,
+    pub(super) proposed: i64,
     committed: i64,
 }
 
@@ -53,25 +54,44 @@ impl Broadcast {
         write_packet(&mut self.unsent, kind, zxid, None);
     }
 
-    /// Queues the next batch, and the commits of the one before. Failed requests fit any tree.
-    fn advance(&mut self) {
-        let earlier = self.proposed;
-        for zxid in earlier + 1..=earlier + BATCH {
+    /// Queues proposals. Failed requests fit any tree.
+    pub(super) fn propose(&mut self, count: i64) {
+        for zxid in self.proposed + 1..=self.proposed + count {
             let (session_id, op) = (i64::from(LEADER) << 56, OpCode::Error.number());
             let header = TxnHeader { session_id, cxid: zxid as i32, zxid, time: 0, op };
             let (txn, mut data) = (Txn::Error(ErrorTxn { err: ErrorCode::NoNode.number() }), Vec::new());
             Transaction { header, txn, digest: None }.write(&mut data);
             write_packet(&mut self.unsent, packet::PROPOSAL, zxid, Some(data));
         }
-        (self.committed + 1..=earlier).for_each(|zxid| self.queue(packet::COMMIT, zxid));
-        (self.proposed, self.committed) = (earlier + BATCH, earlier);
+        self.proposed += count;
     }
 
-    /// Sends what is queued, with a batch right behind it, and waits for the ACK of this zxid or else of that batch.
+    /// Queues the commits up to this zxid.
+    pub(super) fn commit(&mut self, through: i64) {
+        (self.committed + 1..=through).for_each(|zxid| self.queue(packet::COMMIT, zxid));
+        self.committed = through;
+    }
+
+    /// Queues the next batch, and the commits of the one before.
+    fn advance(&mut self) {
+        self.propose(BATCH);
+        self.commit(self.proposed - BATCH);
+    }
+
+    pub(super) async fn flush(&mut self) -> Played {
+        self.link.send_bytes(&std::mem::take(&mut self.unsent)).await
+    }
+
+    /// Sends what is queued, and waits for the ACK of this zxid or else of the last proposal.
+    pub(super) async fn await_ack(&mut self, awaited: Option<i64>) -> Played {
+        self.flush().await?;
+        self.link.skip_to("ACK", packet::ACK, awaited.unwrap_or(self.proposed)).await.map(drop)
+    }
+
+    /// Like [`Self::await_ack`], with a batch right behind what is queued.
     async fn send(&mut self, awaited: Option<i64>) -> Played {
         self.advance();
-        self.link.send_bytes(&std::mem::take(&mut self.unsent)).await?;
-        self.link.skip_to("ACK", packet::ACK, awaited.unwrap_or(self.proposed)).await.map(drop)
+        self.await_ack(awaited).await
     }
 }
 
@@ -90,7 +110,8 @@ impl Peers {
         }
         let snapshot = self.snapshot.take();
         let replace_history = async || {
-            let start = snapshot.as_deref().map_or(Start::Diff, Start::Snapshot);
+            let start =
+                snapshot.as_deref().map_or(Start::Diff, |tree| Start::Snapshot(tree, |_, zero| zero + 1));
             let batches = self.lead_busily(start, 1, client_address).await?;
             self.lead_busily(Start::Truncate(batches[0] - BATCH), BEFORE_RESTART, client_address).await
         };
@@ -104,15 +125,10 @@ impl Peers {
         Ok(Ok(()))
     }
 
-    /// Proposals and commits come before and right behind NEWLEADER and UPTODATE. Returns where each later batch ends. The last
-    /// one stays uncommitted.
-    async fn lead_busily(
-        &mut self,
-        start: Start<'_>,
-        batches: usize,
-        client_address: &str,
-    ) -> Played<Vec<i64>> {
-        let (link, own, epoch) = self.propose("a higher id", |it| it, 1).await?;
+    /// Proposals and commits come before and right behind NEWLEADER and UPTODATE. The last batch stays uncommitted.
+    pub(super) async fn admit(&mut self, start: Start<'_>) -> Played<Broadcast> {
+        let established = |it: Vote| Vote { state: FOLLOWING, round: it.round + 5, ..it };
+        let (link, own, epoch) = self.propose("a leader and its followers", established, 1).await?;
         let zero = epoch << 32;
         let mut leader = Broadcast { link, unsent: Vec::new(), proposed: zero, committed: zero };
         match start {
@@ -121,9 +137,10 @@ impl Peers {
                 same("its last zxid after it has acknowledged a batch", own.zxid, zxid + BATCH)?;
                 leader.queue(packet::TRUNC, zxid);
             }
-            Start::Snapshot(tree) => {
-                (leader.proposed, leader.committed) = (zero + 1, zero + 1);
-                leader.queue(packet::SNAP, zero + 1);
+            Start::Snapshot(tree, through) => {
+                let through = through(own.zxid, zero);
+                (leader.proposed, leader.committed) = (through.max(zero), through.max(zero));
+                leader.queue(packet::SNAP, through);
                 leader.unsent.extend([tree, SIGNATURE].concat());
             }
         }
@@ -135,8 +152,17 @@ impl Peers {
         self.current = epoch..=epoch;
         leader.advance();
         leader.queue(packet::UP_TO_DATE, -1);
-        leader.send(None).await?;
-        let mut ends = Vec::new();
+        leader.send(None).await.map(|()| leader)
+    }
+
+    /// Admits the server, which must then serve exactly what is committed. Returns where each later batch ends.
+    async fn lead_busily(
+        &mut self,
+        start: Start<'_>,
+        batches: usize,
+        client_address: &str,
+    ) -> Played<Vec<i64>> {
+        let (mut leader, mut ends) = (self.admit(start).await?, Vec::new());
         for _ in 0..batches {
             sleep(PAUSE).await;
             leader.send(None).await?;
@@ -157,21 +183,28 @@ impl Peers {
     async fn fall_behind(&mut self, zxids: &[i64]) -> Played {
         let (own, _quorum) = self.begin_synchronisation(|own| (own.epoch, own.zxid)).await?;
         for (place, &last) in zxids.iter().enumerate().rev() {
-            let mut link = self.join(self.asker, own.epoch.min(last >> 32), last).await?;
-            let mut lacking = zxids[place + 1..].to_vec();
-            loop {
-                match link.receive().await? {
-                    Some((packet::SNAP, ..)) => return Ok(()),
-                    Some((packet::NEW_LEADER, ..)) => break,
-                    Some((packet::PROPOSAL, zxid, _)) => lacking.retain(|it| *it != zxid),
-                    Some(_) => {}
-                    None => return Err(format!("it ended the connection of a learner at {last:#x}")),
-                }
-            }
-            if let Some(zxid) = lacking.first() {
-                return Err(format!("a learner at {last:#x} was not sent {zxid:#x}"));
+            if self.gets_snapshot(own, last, &zxids[place + 1..]).await? {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// Whether the server, which leads with this vote, sends a snapshot to a learner at `last`. If not, it must send the `later` zxids.
+    pub(super) async fn gets_snapshot(&mut self, own: Vote, last: i64, later: &[i64]) -> Played<bool> {
+        let mut link = self.join(self.asker, own.epoch.min(last >> 32), last).await?;
+        let mut lacking = later.to_vec();
+        loop {
+            match link.receive().await? {
+                Some((packet::SNAP, ..)) => return Ok(true),
+                Some((packet::NEW_LEADER, ..)) => break,
+                Some((packet::PROPOSAL, zxid, _)) => lacking.retain(|it| *it != zxid),
+                Some(_) => {}
+                None => return Err(format!("it ended the connection of a learner at {last:#x}")),
+            }
+        }
+        lacking
+            .first()
+            .map_or(Ok(false), |zxid| Err(format!("a learner at {last:#x} was not sent {zxid:#x}")))
     }
 }

@@ -7,17 +7,29 @@ use highwater_net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use super::commits::Learners;
-use super::wire::{Link, PATIENCE, QUIET, Vote};
-use super::{LEADER, Peers, Played, SERVER, address, narrow, same, widen};
+use super::wire::{FOLLOWING, Link, PATIENCE, QUIET, Vote};
+use super::{LATER_ANSWER, LEADER, Peers, Played, SERVER, address, narrow, same, widen};
 use crate::workload::Completed;
 use crate::workload::zookeeper::connection::Report;
 
 /// Zab 1.0.
 const PROTOCOL: i32 = 0x1_0000;
 
+/// Reads two snapshots of the same tree, and returns it. The second waits for a while, since a leader may send one at a time.
+async fn read_in_turn(event: &str, fast: &mut Link, slow: &mut Link) -> Played<Vec<u8>> {
+    let slowly = async {
+        sleep(QUIET).await;
+        slow.read_snapshot().await
+    };
+    let (tree, other) = tokio::join!(fast.read_snapshot(), slowly);
+    let tree = tree?;
+    same(&format!("the length of a snapshot during which {event}"), other?.len(), tree.len()).map(|()| tree)
+}
+
 /// The server as a learner.
 impl Peers {
     /// Wins an election with a vote that is greater than the server's, and proposes its accepted epoch plus `ahead`.
+    /// A follower's vote is reported as the result of an election that has ended.
     pub(super) async fn propose(
         &mut self,
         step: &str,
@@ -26,7 +38,10 @@ impl Peers {
     ) -> Played<(Link, Vote, i64)> {
         let own = self.new_round().await?;
         let vote = greater(Vote { leader: LEADER.into(), ..own });
-        let mut link = self.lead(step, &[(&self.supporters(), vote)]).await?;
+        let mut link = match vote.state {
+            FOLLOWING => self.report_leader(step, vote).await?,
+            _ => self.lead(step, &[(&self.supporters(), vote)]).await?,
+        };
         let epoch = self.accepted.start() + ahead;
         widen(&mut self.accepted, epoch);
         link.send(packet::LEADER_INFO, epoch << 32, Some(encode(&PROTOCOL))).await?;
@@ -192,26 +207,46 @@ impl Peers {
         Ok((own, links))
     }
 
-    /// Two empty learners get the same snapshot, although one of them is slow. A late learner that is ahead loses its tail.
+    /// An empty learner joins. Returns its link, if a snapshot follows.
+    async fn begin_snapshot(&mut self, peer: Node) -> Played<Option<Link>> {
+        let mut link = self.join(peer, 0, 0).await?;
+        Ok(matches!(link.receive().await?, Some((packet::SNAP, ..))).then_some(link))
+    }
+
+    /// Snapshots overlap: the later one ends first, then the earlier one, and then an earlier one is abandoned. Returns the tree,
+    /// unless an empty learner got none. `first` stays a link of [`LEADER`], which the quorum needs.
+    async fn overlap_snapshots(&mut self, first: &mut Link) -> Played<Option<Vec<u8>>> {
+        let is_snapshot = matches!(first.receive().await?, Some((packet::SNAP, ..)));
+        let Some(mut second) = self.begin_snapshot(self.asker).await?.filter(|_| is_snapshot) else {
+            return Ok(None);
+        };
+        let tree = read_in_turn("a later snapshot ends", &mut second, first).await?;
+
+        let Some(mut earlier) = self.begin_snapshot(self.asker).await? else { return Ok(None) };
+        let Some(later) = self.begin_snapshot(LEADER).await? else { return Ok(None) };
+        *first = later;
+        read_in_turn("an earlier snapshot ends", &mut earlier, first).await?;
+
+        let Some(abandoned) = self.begin_snapshot(self.asker).await? else { return Ok(None) };
+        let Some(later) = self.begin_snapshot(LEADER).await? else { return Ok(None) };
+        *first = later;
+        drop(abandoned);
+        sleep(LATER_ANSWER).await;
+        let length = first.read_snapshot().await?.len();
+        same("the length of a snapshot during which an earlier one is abandoned", length, tree.len())?;
+        Ok(Some(tree))
+    }
+
+    /// Empty learners get the same snapshot, however slow they are. A late learner that is ahead loses its tail.
     /// Returns whether each of these could be played.
     pub(super) async fn ask_for_snapshots(&mut self) -> Played<[Completed; 2]> {
         let (own, mut links) = self.begin_synchronisation(|_| (0, 0)).await?;
-        let first = &mut links[0].1;
-        let is_first_snapshot = matches!(first.receive().await?, Some((packet::SNAP, ..)));
-        let mut second = self.join(self.asker, 0, 0).await?;
-        let compared = if is_first_snapshot && matches!(second.receive().await?, Some((packet::SNAP, ..))) {
-            let slowly = async {
-                sleep(QUIET).await;
-                first.read_snapshot().await
-            };
-            let (first, second) = tokio::join!(slowly, second.read_snapshot());
-            let first = first?;
-            same("the length of a second snapshot", second?.len(), first.len())?;
-            self.snapshot = Some(first);
-            Ok(())
-        } else {
-            Err("the leader sent empty learners no snapshot".into())
-        };
+        self.snapshot = self.overlap_snapshots(&mut links[0].1).await?;
+        let compared = self
+            .snapshot
+            .as_ref()
+            .map(drop)
+            .ok_or_else(|| "the leader sent empty learners no snapshot".into());
         // ZooKeeper may report the start of an epoch, which is no transaction.
         if own.zxid as u32 == 0 {
             return Ok([compared, Err("the leader's last epoch had no transaction".into())]);

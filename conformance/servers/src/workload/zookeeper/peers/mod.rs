@@ -6,6 +6,8 @@
 mod broadcasts;
 mod commits;
 mod epochs;
+mod holes;
+mod kills;
 mod retries;
 mod votes;
 mod wire;
@@ -13,6 +15,7 @@ mod wire;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
@@ -68,6 +71,8 @@ const STEPS_DOWN: Requirement =
 const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
 
 type Played<T = ()> = Result<T, String>;
+
+type Settings = BTreeMap<String, String>;
 
 /// A host and a port.
 type Port = (String, u16);
@@ -168,7 +173,17 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         same("its state", peers.ask().await?.state, LOOKING)
     };
     nemesis.require(GIVES_UP, &what("give up an epoch that nobody joins"), is_looking).await?;
-    record("played-broadcasts", peers.broadcast(nemesis, client_address).await?);
+    let mut led = peers.broadcast(nemesis, client_address).await?;
+    record("played-broadcasts", led.clone());
+    if led.is_ok() {
+        let (settings, mut rng) = (&workload.context.settings, workload.requests.rng.clone());
+        let last = peers.kill_at_acks(nemesis, settings, &mut rng).await?;
+        record("played-kills", Ok(()));
+        led = peers.leave_hole(nemesis, settings, &mut rng, last).await?;
+    } else {
+        record("played-kills", led.clone());
+    }
+    record("played-hole", led);
     Ok(Ok(()))
 }
 
@@ -208,6 +223,11 @@ async fn follow(
 fn restart(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     nemesis.kill(&[SERVER])?;
     nemesis.start(&[SERVER])
+}
+
+/// A number that the nodes were given.
+fn setting<T: FromStr>(settings: &Settings, key: &str) -> Option<T> {
+    settings.get(key)?.parse().ok()
 }
 
 /// What a wait is for.

@@ -60,8 +60,13 @@ impl Peers {
             self.notify(from, vote).await?;
             self.expect(step, own).await?;
         }
-        let votes = [(&voters[1..], following), (&voters[..1], leading)];
-        self.lead("a leader and its followers", &votes).await.map(drop)
+        self.report_leader("a leader and its followers", following).await.map(drop)
+    }
+
+    /// Like [`Self::lead`], after all other voters have ended their election with this follower's vote.
+    pub(super) async fn report_leader(&mut self, step: &str, following: Vote) -> Played<Link> {
+        let (voters, leading) = (self.voters(), Vote { state: LEADING, ..following });
+        self.lead(step, &[(&voters[1..], following), (&voters[..1], leading)]).await
     }
 
     /// Sends votes after which the server must follow [`LEADER`]. Returns its link, once it has told its accepted epoch.
@@ -74,8 +79,11 @@ impl Peers {
         for (from, vote) in votes {
             self.notify(from, *vote).await?;
         }
-        self.expect(step, Vote { state: FOLLOWING, ..votes[0].1 }).await?;
         let accepted = timeout(PATIENCE, accept(&mut listeners, "quorum")).await;
+        let following = Vote { state: FOLLOWING, ..votes[0].1 };
+        if self.ask().await? != following {
+            self.expect(step, following).await?;
+        }
         let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?);
         let (zxid, _) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
         narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)

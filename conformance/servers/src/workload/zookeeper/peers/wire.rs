@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use highwater_jute::Record;
+use highwater_jute::codec::write_bytes;
 use highwater_jute::quorum::{QuorumPacket, packet};
+use highwater_jute::snapshot::NodeRecord;
 use highwater_net::{TcpListener, TcpStream};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -80,11 +82,27 @@ pub(super) fn write_packet(out: &mut Vec<u8>, kind: i32, zxid: i64, data: Option
     QuorumPacket { kind, zxid, data, auth: None }.write(out);
 }
 
+/// A snapshot without sessions, of the built-in znodes and one with so many bytes.
+pub(super) fn tree(bytes: usize) -> Vec<u8> {
+    let mut out = Vec::new();
+    // The counts of sessions and ACLs.
+    [0, 0].into_iter().for_each(|count| out.put_i32(count));
+    let built_in = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map(|path| (path, 0));
+    for (path, bytes) in built_in.into_iter().chain([("/ballast", bytes)]) {
+        write_bytes(Some(path.as_bytes()), &mut out);
+        NodeRecord { data: Some(vec![1; bytes]), acl: -1, ..NodeRecord::default() }.write(&mut out);
+    }
+    write_bytes(Some(b"/"), &mut out);
+    out
+}
+
 /// A connection between a leader and a learner.
 pub(super) struct Link(BufReader<TcpStream>);
 
 impl Link {
     pub(super) fn new(stream: TcpStream) -> Self {
+        // Otherwise packets that are sent apart may arrive together.
+        drop(stream.set_nodelay(true));
         Self(BufReader::with_capacity(64 << 10, stream))
     }
 

@@ -21,7 +21,7 @@ use crate::workload::zookeeper::connection::{Broken, Connection, frame};
 const MALFORMED: &str = "MarshallingError";
 
 /// The default of `jute.maxbuffer`, and what an exists takes besides its path.
-const FRAME_MAX: usize = 0xf_ffff;
+pub(super) const FRAME_MAX: usize = 0xf_ffff;
 const EXISTS_BYTES: usize = 13;
 
 fn multi_read<const N: usize>(ops: [Request; N]) -> Request {

@@ -13,20 +13,19 @@ use super::client::{
     OK, Script, check, create, create_as, create_guarded, create_ttl, creation, delete, exists, multi, on,
     reading, set, set_acl, watching,
 };
+use super::refusals::FRAME_MAX;
 use super::watches::{RECURSIVE, add};
 use crate::client::now;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted, wrong};
 use crate::workload::zookeeper::codec::parse_acl;
 use crate::workload::zookeeper::requests::OPEN;
+use crate::workload::zookeeper::session::write_request;
 
 const BAD: &str = "BadArguments";
 
 /// A time to live that a script waits for, and the longest that ZooKeeper accepts.
 const SHORT_MS: u16 = 1500;
 const TTL_MAX: i64 = (1 << 40) - 1;
-
-/// Just under the default of `jute.maxbuffer`.
-const LARGE_BYTES: u32 = 1_000_000;
 
 pub(super) async fn paths(s: &mut Script) -> Step {
     let mut client = s.begin().await?;
@@ -161,25 +160,35 @@ pub(super) async fn multis(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// A write with as much data as a frame takes, and that data. Its transaction is longer than any frame.
+fn largest(step: usize, write: impl Fn(Option<Vec<u8>>) -> Request) -> (Request, Vec<u8>) {
+    let mut empty = Vec::new();
+    write_request(&mut empty, 0, &write(None));
+    let data: Vec<u8> = (0..FRAME_MAX - empty.len()).map(|place| (place * step % 251) as u8).collect();
+    (write(Some(data.clone())), data)
+}
+
 /// A server misses the largest writes, and reads them from its files later.
 pub(super) async fn large_znodes(s: &mut Script) -> Step {
-    let data = |step: u32| (0..LARGE_BYTES).map(|place| (place * step % 251) as u8).collect::<Vec<_>>();
     let paths = ["a", "b"].map(|name| s.path(name));
-    let large = |path| Request::Create(CreateRequest { data: Some(data(1)), ..creation(path, Persistent) });
-    s.begin().await?.ok("a megabyte", large(&paths[0])).await?;
+    let large =
+        |path| largest(1, |data| Request::Create(CreateRequest { data, ..creation(path, Persistent) }));
+    let (request, created) = large(&paths[0]);
+    s.begin().await?.ok("a megabyte", request).await?;
 
     s.attempt.await_stage(Stage::NodeLost).await?;
     let mut client = s.open(None).await?;
-    client.ok("a megabyte", large(&paths[1])).await?;
-    let request = SetDataRequest { path: paths[1].clone(), data: Some(data(2)), version: 0 };
-    client.ok("a megabyte", Request::SetData(request)).await?;
+    client.ok("a megabyte", large(&paths[1]).0).await?;
+    let (request, changed) =
+        largest(2, |data| Request::SetData(SetDataRequest { path: paths[1].clone(), data, version: 0 }));
+    client.ok("a megabyte", request).await?;
 
     s.attempt.await_stage(Stage::Restarted).await?;
     for node in s.context.nodes() {
         let mut client = s.open(Some(node)).await?;
-        for (step, path) in (1..).zip(&paths) {
+        for (path, data) in paths.iter().zip([&created, &changed]) {
             let found = client.ok("a megabyte", Request::GetData(reading(path))).await?;
-            let is_intact = matches!(found, Response::GetData(it) if it.data == Some(data(step)));
+            let is_intact = matches!(found, Response::GetData(it) if it.data.as_ref() == Some(data));
             s.attempt.same_data("whether a megabyte is intact", is_intact, true)?;
         }
     }
