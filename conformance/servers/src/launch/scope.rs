@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::Uuid;
 use highwater_log::files::uuid;
@@ -85,23 +85,27 @@ pub(crate) struct Layout {
 
 /// Settings, under Kafka's or ZooKeeper's names, that nodes also get from their next start on. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LaterSettings(Arc<OnceLock<BTreeMap<String, String>>>);
+pub(crate) struct LaterSettings(Arc<Mutex<BTreeMap<String, String>>>);
 
 impl LaterSettings {
-    pub(crate) fn is_set(&self) -> bool {
-        self.0.get().is_some()
+    fn all(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Only the first call counts.
+    pub(crate) fn is_set(&self) -> bool {
+        !self.all().is_empty()
+    }
+
+    /// Adds these, or replaces their values.
     pub(crate) fn set(&self, all: &[(&str, &str)]) {
-        self.0.get_or_init(|| all.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect());
+        self.all().extend(all.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
     }
 }
 
 impl Layout {
     /// Takes the later settings, if the launch file passes all of them on.
     pub(crate) fn add_later_settings(&mut self, launch: &Launch) {
-        let later = self.later_settings.0.get().cloned();
+        let later = self.later_settings.is_set().then(|| self.later_settings.all().clone());
         let admitted = later.and_then(|all| launch.admit(self.nodes().count(), all).ok());
         self.settings.extend(admitted.unwrap_or_default());
     }

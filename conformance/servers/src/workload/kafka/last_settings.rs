@@ -1,4 +1,4 @@
-//! Ends a cluster of one node with what no other client could bear: a retention of one minute for offsets and transactional ids, and a
+//! Ends a cluster of one node with what no other client could bear: a retention of one minute for offsets, and a
 //! `transaction.version` below 2. What is to expire then is written before the faults, so nobody waits for it.
 
 use std::sync::OnceLock;
@@ -27,14 +27,8 @@ pub(super) const TRANSACTION_VERSION: &str = "transaction.version";
 
 pub(super) const RETENTION: Duration = Duration::from_secs(60);
 pub(super) const OFFSET_RETENTION: (&str, &str) = ("offsets.retention.minutes", "1");
-pub(super) const ID_RETENTION: (&str, &str) = ("transactional.id.expiration.ms", "60000");
 
-const SETTINGS: [(&str, &str); 4] = [
-    OFFSET_RETENTION,
-    ID_RETENTION,
-    (EXPIRY_INTERVAL, "100"),
-    ("transaction.remove.expired.transaction.cleanup.interval.ms", "100"),
-];
+const SETTINGS: [(&str, &str); 2] = [OFFSET_RETENTION, (EXPIRY_INTERVAL, "100")];
 
 /// The last version of LeaveGroup with one member.
 const LEAVES_ALONE: i16 = 2;
@@ -66,6 +60,8 @@ pub(super) struct Aged {
     pub(super) producer_id: i64,
     /// Set once all groups await the restart. They cannot be prepared twice.
     pub(super) is_prepared: OnceLock<()>,
+    /// Set once the transactional id has expired.
+    pub(super) is_forgotten: OnceLock<()>,
 }
 
 pub(super) fn group(client: &Client, fate: Fate) -> Str {
@@ -132,6 +128,7 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
         partitions,
         producer_id: given.producer_id,
         is_prepared: OnceLock::new(),
+        is_forgotten: OnceLock::new(),
     })
 }
 

@@ -15,6 +15,8 @@ pub(super) const CLASSIC_GROUP_SIZE: &str = "group.max.size";
 pub(super) const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
 pub(super) const AUTO_CREATION: &str = "auto.create.topics.enable";
 pub(super) const EXPIRY_INTERVAL: &str = "offsets.retention.check.interval.ms";
+pub(super) const ID_RETENTION: &str = "transactional.id.expiration.ms";
+pub(super) const ID_EXPIRY_INTERVAL: &str = "transaction.remove.expired.transaction.cleanup.interval.ms";
 pub(super) const PARTITIONS: &str = "num.partitions";
 pub(super) const REPLICAS: &str = "default.replication.factor";
 pub(super) const RACK: &str = "broker.rack";
@@ -47,7 +49,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         (EXPIRY_INTERVAL, "2000".to_owned()),
         // `last_settings` lowers it. A broker that refuses it must do so at its first start, which is no violation.
         (OFFSET_RETENTION.0, "10080".to_owned()),
-        ("transaction.remove.expired.transaction.cleanup.interval.ms", "2000".to_owned()),
+        (ID_EXPIRY_INTERVAL, "2000".to_owned()),
         ("producer.id.expiration.check.interval.ms", "500".to_owned()),
         (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
         // No pass is slowed down much, unless its bytes are miscounted.
@@ -89,7 +91,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         ("queued.max.request.bytes", one_of(&[6_000_000, 1 << 30])),
         ("num.network.threads", one_of(&[1, 2])),
         ("compression.gzip.level", one_of(&[1, 9])),
-        ("transactional.id.expiration.ms", one_of(&[604_800_000, i32::MAX.unsigned_abs()])),
+        (ID_RETENTION, one_of(&[604_800_000, i32::MAX.unsigned_abs()])),
         ("connections.max.idle.ms", if rng.bool() { "-1" } else { "600000" }.to_owned()),
     ];
     // `opposite_defaults` keeps it from taking effect.

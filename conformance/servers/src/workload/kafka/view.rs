@@ -17,7 +17,7 @@ use crate::workload::recorder::lock;
 use crate::workload::schedule::MAIN_ROLE;
 
 pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(super) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 pub(super) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC];
 
 /// The interval between two Metadata requests to a node.

@@ -12,16 +12,24 @@ use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::offsets::WITH_RETENTION;
 use super::script::{LONG_MS, Script};
+use super::topics::SET;
 use super::transactions::Producer;
 use crate::workload::kafka::Shared;
 use crate::workload::kafka::last_settings::{
-    Aged, FATES, ID_RETENTION, OFFSET_RETENTION, RETENTION, group, transactional_id,
+    Aged, FATES, OFFSET_RETENTION, RETENTION, group, transactional_id,
 };
+use crate::workload::kafka::settings::{ID_EXPIRY_INTERVAL, ID_RETENTION};
 use crate::workload::kafka::topic_settings::describing;
+use crate::workload::kafka::view::TRANSACTIONS_TOPIC;
 use crate::workload::scripts::{End, Stage, Step, eventually, same};
 
 /// For this long nothing that a script has written may expire.
-pub(super) const YOUNG: Duration = Duration::from_secs(55);
+const YOUNG: Duration = Duration::from_secs(55);
+
+/// The transactional ids of other scripts outlive the aged one by at least this much.
+const HEAD_START: Duration = Duration::from_secs(40);
+
+const WEEK_MS: &str = "604800000";
 
 fn aged(shared: &Shared) -> Step<&Aged> {
     let aged = shared.aged.get().filter(|it| it.written.elapsed() > RETENTION);
@@ -38,6 +46,18 @@ impl Script {
             true => Ok(()),
             false => Err(End::Unsupported(format!("a restart does not pass {key} on"))),
         }
+    }
+
+    async fn has_producer(&mut self, producer: &Producer) -> Step<bool> {
+        let describe = DescribeTransactionsRequest { transactional_ids: vec![self.name.clone()] };
+        let (code, found) = self.ask("an expired id", describe, ErrorCode::NONE).await?;
+        Ok(code == ErrorCode::NONE && found.producer_id == producer.id)
+    }
+
+    async fn refuses_expired(&mut self, old: &Producer) -> Step {
+        let (step, unmapped) = ("an expired id", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        self.gets(step, old.add_group(self), unmapped).await?;
+        old.try_end(self, step, false, unmapped).await.map(drop)
     }
 
     async fn has_offset(&mut self) -> Step<bool> {
@@ -119,26 +139,47 @@ async fn outlasts_other(s: &mut Script, aged: &Aged, what: &str) -> Step<bool> {
     s.has_offset().await
 }
 
-/// A transactional id that was not used for its retention time is forgotten, and gets another producer id.
+/// A transactional id that was not used for its retention time is forgotten.
+///
+/// This runs among the other scripts. Until the restart after theirs the retention is the age of that id, which is much older than their ids.
 pub(super) async fn aged_producer(s: &mut Script) -> Step {
     let shared = Arc::clone(&s.client.shared);
-    let old = Producer { id: aged(&shared)?.producer_id, ..Producer::default() };
+    let aged = shared.aged.get().filter(|it| it.written.elapsed() > HEAD_START);
+    let aged = aged.ok_or(End::NotDrawn("one node that has run for 40 s"))?;
+    let (old, later) =
+        (Producer { id: aged.producer_id, ..Producer::default() }, &shared.context.later_settings);
     s.name = transactional_id(&s.client);
-    s.await_setting(ID_RETENTION).await?;
-    let describe = DescribeTransactionsRequest { transactional_ids: vec![s.name.clone()] };
-    // An earlier attempt may have used the id again.
+    s.await_stage(Stage::LastMoment).await?;
+    // Compaction would remove the records that the tombstone must cancel.
+    let mut request = s.alter(SET, "min.compaction.lag.ms", WEEK_MS);
+    request.resources[0].resource_name = TRANSACTIONS_TOPIC.into();
+    s.whole("the transaction log", request).await?;
+    let age_ms = aged.written.elapsed().as_millis().to_string();
+    later.set(&[(ID_RETENTION, &age_ms), (ID_EXPIRY_INTERVAL, "100")]);
+    let restarted = s.await_setting((ID_RETENTION, &age_ms)).await;
+    later.set(&[(ID_RETENTION, WEEK_MS)]);
+    restarted?;
     eventually!(
         s,
         "whether an expired transactional id has its producer",
-        {
-            let (code, found) = s.ask("an expired id", describe.clone(), ErrorCode::NONE).await?;
-            code == ErrorCode::NONE && found.producer_id == old.id
-        },
+        s.has_producer(&old).await?,
         false
     );
-    let (step, unmapped) = ("an expired id", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
-    s.gets(step, old.add_group(s), unmapped).await?;
-    old.try_end(s, step, false, unmapped).await?;
+    s.refuses_expired(&old).await?;
+    aged.is_forgotten.get_or_init(|| ());
+    Ok(())
+}
+
+/// That id stays forgotten after a restart with a long retention, and gets another producer id.
+pub(super) async fn forgotten_producer(s: &mut Script) -> Step {
+    let aged = s.client.shared.aged.get().filter(|it| it.is_forgotten.get().is_some());
+    let id = aged.ok_or(End::NotDrawn("a transactional id that has expired"))?.producer_id;
+    let old = Producer { id, ..Producer::default() };
+    s.name = transactional_id(&s.client);
+    s.await_setting((ID_RETENTION, WEEK_MS)).await?;
+    let is_back = s.has_producer(&old).await?;
+    s.attempt.same_data("whether an expired transactional id is back", is_back, false)?;
+    s.refuses_expired(&old).await?;
     let new = Producer::new(s, false, LONG_MS).await?;
     same("whether an expired id gets its old producer id", new.id == old.id, false)
 }

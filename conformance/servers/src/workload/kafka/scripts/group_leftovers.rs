@@ -6,6 +6,7 @@ use highwater_wire::messages::{DeleteGroupsRequest, OffsetCommitRequest, SyncGro
 use super::consumer_groups::Consumer;
 use super::group_codes::NOT_FOUND;
 use super::groups::Member;
+use super::offsets::WITH_RETENTION;
 use super::script::Script;
 use crate::application::consumer_protocol;
 use crate::workload::kafka::consumer_members::LEAVE;
@@ -155,4 +156,26 @@ pub(super) async fn reused_groups(s: &mut Script) -> Step {
     }
     let mut member = Member::new(&classic, None);
     same("the first generation under an old name", member.join(&mut classic).await?.generation_id, 1)
+}
+
+/// What has expired stays gone where it would not expire again: beside a member that subscribes to its topic, or a new offset.
+pub(super) async fn expired_groups(s: &mut Script) -> Step {
+    s.create_group(2).await?;
+    let mut reused = create_with_past(s.other("reused"), &[Past::Classic], &[]).await?;
+    for (group, offsets) in [(&mut *s, &[(1, 3, "")][..]), (&mut reused, &[(0, 3, ""), (1, 4, "")])] {
+        group.version = Some(WITH_RETENTION);
+        let request = OffsetCommitRequest { retention_time_ms: 1, ..group.commit_each(offsets) };
+        group.ok("a retention time", request).await?;
+    }
+    eventually!(s, "the offsets beside one that expires", s.offsets().await?, vec![1]);
+    Member::new(s, None).join_alone(s).await?;
+    reused.until("a group whose offsets have expired", reused.describe_group(), NOT_FOUND).await?;
+    reused.ok("an expired group's name", reused.commit(6, "")).await?;
+
+    for (group, offset) in [(s, 1), (&mut reused, 6)] {
+        group.await_stage(Stage::Restarted).await?;
+        same("the offsets beside one that has expired", group.offsets().await?, vec![offset])?;
+    }
+    let it = reused.ok("an expired group's name", reused.describe_group()).await?;
+    same("its state and protocol type", [&*it.group_state, &it.protocol_type], ["Empty", ""])
 }

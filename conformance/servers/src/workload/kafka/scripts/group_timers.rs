@@ -8,6 +8,8 @@ use super::group_codes::REJOIN;
 use super::groups::{Member, SHORT_MS};
 use super::requests::Request;
 use super::script::Script;
+use super::topics::SET;
+use crate::workload::kafka::admin::GROUP;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms};
 
@@ -49,6 +51,7 @@ pub(super) async fn silent_members(s: &mut Script) -> Step {
     s.create_group(1).await?;
     let (mut a, mut b) = (s.other_group("a").await?, s.other_group("b").await?);
     let (mut c, mut d) = (s.other_group("c").await?, s.other_group("d").await?);
+    let mut e = s.other_group("e").await?;
     let never_uses_its_id = async |s: &mut Script| {
         let (mut leader, mut join) = (Member::new(s, None), with_short_session(s, None).join);
         leader.join_alone(s).await?;
@@ -81,6 +84,17 @@ pub(super) async fn silent_members(s: &mut Script) -> Step {
             true,
         )
     };
+    let has_one_timeout = async |s: &mut Script| {
+        let mut old = with_short_session(s, None);
+        s.version = Some(0);
+        old.join(s).await?;
+        s.until(
+            "a leader with JoinGroup v0 that never assigns",
+            old.heartbeat(),
+            ErrorCode::UNKNOWN_MEMBER_ID,
+        )
+        .await
+    };
     let only_replaces = async |s: &mut Script| {
         let mut old = with_short_session(s, Some("instance"));
         old.join(s).await?;
@@ -93,6 +107,7 @@ pub(super) async fn silent_members(s: &mut Script) -> Step {
         never_rejoins(&mut b),
         never_assigns(&mut c),
         never_syncs(&mut d),
+        has_one_timeout(&mut e),
         only_replaces(s)
     )
     .map(drop)
@@ -190,8 +205,10 @@ pub(super) async fn renewed_sessions(s: &mut Script) -> Step {
     let [mut committer, mut late, mut follower, mut classic] =
         [&a, &b, &c, &*s].map(|s| with_short_session(s, None));
     let (mut leader, mut newcomer, mut new) =
-        (Member::second(&c), Member::second(&b), Consumer::new(s, "new"));
+        (Member::second(&c), with_short_session(&b, None), Consumer::new(s, "new"));
     classic.join.rebalance_timeout_ms = SHORT_MS.into();
+    // Only the newcomer's rebalance timeout is long.
+    late.join.rebalance_timeout_ms = SHORT_MS.into();
     leader.join_alone(&mut c).await?;
     // The first stage is the busiest.
     for group in [&mut a, &mut b, &mut c, &mut *s] {
@@ -208,7 +225,11 @@ pub(super) async fn renewed_sessions(s: &mut Script) -> Step {
         let began = Instant::now();
         let joined = late.join(&mut b).await;
         b.timely(began, joined)?;
-        tokio::try_join!(newcomer.join(&mut joining), async {
+        let joins = async {
+            let joined = newcomer.join(&mut joining).await;
+            joining.timely(began, joined)
+        };
+        tokio::try_join!(joins, async {
             b.renew("a member that is slow to rejoin", began, late.heartbeat(), REJOIN).await?;
             b.whole("leaving", late.leave()).await
         })
@@ -240,4 +261,86 @@ pub(super) async fn renewed_sessions(s: &mut Script) -> Step {
         s.renew("a classic member that has rejoined", began, classic.heartbeat(), ErrorCode::NONE).await
     };
     tokio::try_join!(commits, is_slow, waits, rejoins).map(drop)
+}
+
+/// A member that sends heartbeats has its whole rebalance timeout to assign, sync, rejoin or revoke, however short its session is.
+pub(super) async fn slow_members(s: &mut Script) -> Step {
+    s.create_consumer_group(2).await?;
+    let (mut a, mut b, mut c) =
+        (s.other_group("a").await?, s.other_group("b").await?, s.other_group("c").await?);
+    b.lengthen_sessions().await?;
+    let mut request = c.alter(SET, "consumer.session.timeout.ms", &SHORT_MS.to_string());
+    request.resources[0].resource_type = GROUP;
+    c.ok("a group's setting", request).await?;
+    for group in [&mut a, &mut b, &mut c, &mut *s] {
+        group.await_coordinator(Stage::Rejoined).await?;
+    }
+    let assigns = async {
+        let (mut leader, began) = (Member::new(&a, None), Instant::now());
+        leader.join.rebalance_timeout_ms = SHORT_MS.into();
+        let joined = async {
+            leader.join_alone(&mut a).await?;
+            // The timeouts of its last join count.
+            std::mem::swap(&mut leader.join.session_timeout_ms, &mut leader.join.rebalance_timeout_ms);
+            leader.join(&mut a).await
+        }
+        .await;
+        a.timely(began, joined)?;
+        a.renew("a leader that is slow to assign", began, leader.heartbeat(), ErrorCode::NONE).await
+    };
+    tokio::try_join!(assigns, slow_classic(&mut b, true), slow_classic(s, false), slow_consumer(&mut c))
+        .map(drop)
+}
+
+/// A classic member beside one with KIP-848 delays its SyncGroup, or else its JoinGroup.
+async fn slow_classic(s: &mut Script, rejoins: bool) -> Step {
+    let (mut classic, mut new, began) =
+        (with_short_session(s, None), Consumer::new(s, "new"), Instant::now());
+    let joined = async {
+        classic.join_alone(s).await?;
+        new.beat(s).await?;
+        s.until("a classic member that must revoke", classic.heartbeat(), REJOIN).await?;
+        if rejoins {
+            s.share_with(&mut classic, &mut new).await?;
+            classic.join(s).await?;
+        }
+        Ok(())
+    }
+    .await;
+    s.timely(began, joined)?;
+    let (step, code) = match rejoins {
+        true => ("a classic member that is slow to sync", ErrorCode::NONE),
+        false => ("a classic member that is slow to rejoin", REJOIN),
+    };
+    s.renew(step, began, classic.heartbeat(), code).await
+}
+
+async fn slow_consumer(s: &mut Script) -> Step {
+    let ([mut slow, mut new], mut renewed) = (["a", "b"].map(|id| Consumer::new(s, id)), Instant::now());
+    let settled = s.settle(&mut [&mut slow], &[2]).await;
+    s.timely(renewed, settled)?;
+    for _ in 0..10 {
+        let previous = std::mem::replace(&mut renewed, Instant::now());
+        let result = async { Ok((new.beat(s).await?, slow.beat(s).await?)) }.await;
+        let (taken, _) = s.timely(previous, result)?;
+        s.timely(previous, same("the partitions taken from a member that is slow to revoke", taken, 0))?;
+        sleep_ms(200).await;
+    }
+    Ok(())
+}
+
+/// The longest rebalance timeout among the members counts in both phases. With JoinGroup v0 it is the session timeout.
+pub(super) async fn longest_timeout(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let (mut old, mut hasty) = (Member::new(s, None), Member::second(s));
+    hasty.join.rebalance_timeout_ms = 50;
+    s.version = Some(0);
+    old.join_alone(s).await?;
+    s.await_stage(Stage::Restarted).await?;
+    s.offsets().await?;
+    let (joined, _) = old.join_with(s, &mut hasty, 200).await?;
+    same("the members after the shorter of two timeouts", joined.members.len(), 2)?;
+    sleep_ms(200).await;
+    old.take_assignment(s, &[&old, &hasty]).await?;
+    hasty.take_assignment(s, &[]).await
 }

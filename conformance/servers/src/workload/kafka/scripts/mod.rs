@@ -185,8 +185,10 @@ impl Scripted for Kafka {
         GROUPS => group_refusals::{invalid_group_requests, wrong_group_coordinator, unreadable_subscription};
         GROUPS => group_responses::{classic_versions, consumer_fields, subscription_versions, offset_lists};
         GROUPS => group_timers::{silent_members, silent_consumers, renewed_sessions};
+        GROUPS => group_timers::{slow_members, longest_timeout};
         GROUPS => group_changes::{converted_members, mixed_successor, ordered_ranges, removed_consumers};
         GROUPS => group_leftovers::{deleted_groups, reused_groups};
+        GROUPS => group_leftovers::{expired_groups};
         GROUPS => reloads::{reloaded_groups};
         GROUPS => steadiness::{unrenewed_timers};
         GROUPS => random_consumers::{random_consumers};
@@ -204,6 +206,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => transaction_failover::{deposed_transaction_coordinator, uncommitted_marker, long_ids};
         TRANSACTIONS => transaction_races::{unverified_offsets};
         TRANSACTIONS => pairs::{transaction_pairs};
+        TRANSACTIONS => expiry::{aged_producer};
         TRANSACTIONS => bursts::{quiet_bursts};
         TRANSACTIONS => producer_limits::{first_producer, last_epoch};
         TRANSACTIONS => transaction_lists::{transaction_lists};
@@ -234,7 +237,7 @@ impl Scripted for Kafka {
 /// These come after [`super::last_settings`] has changed the cluster.
 pub(super) const LAST_SCRIPTS: Table<Script> = table! {
     GROUPS => expiry::{aged_offsets};
-    TRANSACTIONS => expiry::{aged_producer};
+    TRANSACTIONS => expiry::{forgotten_producer};
     TRANSACTIONS => old_transactions::{old_timeout, old_successor, old_transactions, old_epochs};
 };
 

@@ -4,25 +4,17 @@
 use highwater_conformance_history::kafka::LATEST;
 use highwater_wire::ErrorCode;
 
-use super::expiry::YOUNG;
 use super::script::{LONG_MS, Script};
 use super::transactions::{Producer, producer_epochs, version_1};
 use crate::workload::scripts::{Stage, Step, same};
 
 const TIMEOUT_MS: i32 = 200;
 
-/// Transactional ids expire soon in this cluster.
-fn limit_time(s: &Script) {
-    s.attempt.set_deadline(YOUNG.as_secs() * 1000);
-}
-
 pub(super) async fn old_transactions(s: &mut Script) -> Step {
-    limit_time(s);
     version_1(s).await
 }
 
 pub(super) async fn old_epochs(s: &mut Script) -> Step {
-    limit_time(s);
     producer_epochs(s).await
 }
 
@@ -51,7 +43,6 @@ pub(super) async fn old_successor(s: &mut Script) -> Step {
 }
 
 async fn begin(s: &mut Script, timeout_ms: i32) -> Step<Producer> {
-    limit_time(s);
     s.create_partitions(1).await?;
     s.offset(LATEST).await?;
     Producer::new(s, false, timeout_ms).await
