@@ -137,6 +137,13 @@ impl Launch {
         !self.is_ensemble() && self.uses("process.roles")
     }
 
+    /// Whether a setting may name a path below `{{data}}`. A server in a container may see that directory elsewhere, and would lose
+    /// what it wrote there.
+    pub(crate) fn sees_data_directory(&self) -> bool {
+        let lines = || self.node.files.values().flat_map(|text| text.0.lines()).map(str::trim);
+        lines().any(|line| line == "dataDir={{data}}") && !lines().any(|line| line.starts_with("dataLogDir"))
+    }
+
     /// Whether a ZooKeeper server can be an observer.
     pub(crate) fn has_observers(&self) -> bool {
         self.is_ensemble() && self.uses("server.role")

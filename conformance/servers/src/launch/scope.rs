@@ -278,9 +278,9 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// A setting can name a path in each node's own directory.
+    /// A setting can name a path in each node's data directory.
     fn of_setting(&self, value: &str) -> String {
-        value.replace("{{dir}}", &self.site().dir.display().to_string())
+        value.replace("{{data}}", &self.site().dir.join("data").display().to_string())
     }
 
     fn of_service(&self, path: &str) -> Result<String, String> {

@@ -19,6 +19,15 @@ fn layout(settings: BTreeMap<String, String>) -> Layout {
 }
 
 #[test]
+fn log_directory_is_drawn_only_beside_a_data_directory_on_the_host() {
+    let sees = |lines: &str| {
+        parse(&format!("[node]\ncommand = 'x'\nfiles.'zoo.cfg' = {lines:?}")).unwrap().sees_data_directory()
+    };
+    let files = ["dataDir={{data}}", "dataDir=/data", "dataDir={{data}}\ndataLogDir={{dir}}/log"];
+    assert_eq!(files.map(sees), [true, false, false]);
+}
+
+#[test]
 fn mistake_is_reported_with_its_place_and_cure() {
     let node = "[node]\ncommand = 'x'\n";
     for (text, reported) in [

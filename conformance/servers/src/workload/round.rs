@@ -254,6 +254,9 @@ fn draw<W: Workload>(
     launch.admit(size, BTreeMap::new())?;
     let mut settings = BTreeMap::new();
     for (key, value) in W::settings(rng, size, round.seed) {
+        if value.contains("{{data}}") && !launch.sees_data_directory() {
+            continue;
+        }
         let need = W::SETTINGS_THAT_NEED.iter().find(|it| it.0 == key).map(|it| &it.1);
         match launch.admit(size, [(key.to_owned(), value)].into()) {
             Ok(admitted)

@@ -167,7 +167,7 @@ impl Workload for ZooKeeper {
         }
         // A wipe empties it with the rest of the node's directory.
         if matches!(seed % 4, 1 | 2) {
-            drawn.insert(LOG_DIRECTORY, "{{dir}}/transactions");
+            drawn.insert(LOG_DIRECTORY, "{{data}}/transactions");
         }
         // Otherwise the snapshots of the scripts' large znodes would fill gigabytes.
         if drawn["snapCount"] == FEWEST_TRANSACTIONS {
