@@ -12,9 +12,10 @@ use highwater_wire::messages::alter_partition_reassignments::request::{
 use highwater_wire::messages::create_topics::request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
+use highwater_wire::messages::elect_leaders::request::TopicPartitions;
 use highwater_wire::messages::{
     AllocateProducerIdsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, ElectLeadersRequest,
 };
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str, Uuid};
 use tokio::time::{Instant, sleep};
@@ -22,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::{Cluster, FAR, PATIENCE, played_uuid};
 use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::Client;
-use crate::workload::kafka::scripts::REPLICAS;
+use crate::workload::kafka::scripts::{PREFERRED, REPLICAS, Request, UNCLEAN};
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
 use crate::workload::scripts::{ATTEMPTS_MAX, End, Step, is_violation, same, sorted};
 use crate::workload::{Completed, Nemesis, Stop};
@@ -123,7 +124,7 @@ async fn attempt(client: &mut Client, number: i32) -> Result<Attempt, String> {
         peer: client.peer(),
         admin: client,
         cluster,
-        ids: [0, 1, 2].map(|place| FIRST_ID + 6 * number + place),
+        ids: [0, 1, 2].map(|place| FIRST_ID + 9 * number + place),
         epochs: BTreeMap::new(),
         active: BTreeMap::new(),
         heard: Instant::now(),
@@ -155,7 +156,17 @@ impl Brokers<'_> {
         self.hand_over().await?;
         self.begin_anew().await?;
         self.replace_followers().await?;
-        self.elect_clean_follower().await
+        self.elect_clean_follower().await?;
+        self.stop_all().await?;
+        if self.admin.shared.support().eligible_leaders {
+            self.begin_anew().await?;
+            self.prefer_isr().await?;
+            self.prefer_elr("true").await?;
+            self.prefer_elr("false").await?;
+            self.elect_uncleanly().await?;
+            self.stop_all().await?;
+        }
+        Ok(())
     }
 
     async fn refuse_registrations(&mut self) -> Step {
@@ -345,10 +356,6 @@ impl Brokers<'_> {
         self.turn("a leader that wants to be fenced", former, FENCE, FENCED).await?;
         self.leader_epoch += 1;
         self.turn("a leader that returns", former, SERVE, ACTIVE).await?;
-        let recovering = |mut request: AlterPartitionRequest| {
-            request.topics[0].partitions[0].leader_recovery_state = RECOVERING;
-            request
-        };
         self.grant("a leader that recovers", recovering(self.change(leader, &[leader]))).await?;
         let request = recovering(self.change(leader, &[leader, former]));
         self.alter("a follower during a recovery", request, ErrorCode::INVALID_REQUEST).await?;
@@ -383,9 +390,13 @@ impl Brokers<'_> {
             let epoch = self.register("a new broker", self.cluster.registration(id), ErrorCode::NONE).await?;
             self.activate("a new broker", id, epoch).await?;
         }
-        self.topic.0 = format!("{}-eligible", self.topic.0).as_str().into();
+        self.next_topic("3", "false").await
+    }
+
+    async fn next_topic(&mut self, min_isr: &str, unclean: &str) -> Step {
+        self.topic.0 = format!("{}-next", self.topic.0).as_str().into();
         (self.leader_epoch, self.partition_epoch) = (0, 0);
-        self.create_topic(&[(MIN_ISR, "3"), (UNCLEAN_ELECTION, "false")]).await
+        self.create_topic(&[(MIN_ISR, min_isr), (UNCLEAN_ELECTION, unclean)]).await
     }
 
     /// The followers fall silent, and new processes register once their sessions have ended. The leader's session is older, but its heartbeats
@@ -431,6 +442,60 @@ impl Brokers<'_> {
             self.leader_epoch += 1;
             self.grant("an eligible replica that has stopped cleanly", self.change(clean, &[clean])).await?;
         }
+        Ok(())
+    }
+
+    /// No election takes a replica from the ELR while the ISR has a member, not even the preferred one.
+    async fn prefer_isr(&mut self) -> Step {
+        let [first, second, third] = self.ids;
+        for (former, isr) in [(first, &[second, third][..]), (second, &[third])] {
+            self.turn("a leader that wants to be fenced", former, FENCE, FENCED).await?;
+            self.leader_epoch += 1;
+            self.turn("an eligible replica that returns", former, SERVE, ACTIVE).await?;
+            self.elect(
+                "a preferred replica in the ELR",
+                PREFERRED,
+                ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+            )
+            .await?;
+            self.elect("a leader below its minimum", UNCLEAN, ErrorCode::ELECTION_NOT_NEEDED).await?;
+            self.grant("a member of the ISR behind one of the ELR", self.change(isr[0], isr)).await?;
+        }
+        self.grant("an eligible replica that has caught up", self.change(third, &[third, first])).await?;
+        self.elect("a preferred replica in a small ISR", PREFERRED, ErrorCode::NONE).await?;
+        self.leader_epoch += 1;
+        self.grant("a preferred leader", self.change(first, &[first, third])).await
+    }
+
+    /// The ELR comes before the other replicas, also where unclean elections are enabled, and its leader need not recover.
+    async fn prefer_elr(&mut self, unclean: &str) -> Step {
+        let [former, _, eligible] = self.ids;
+        self.next_topic("2", unclean).await?;
+        self.grant("an ISR at its minimum", self.change(former, &[former, eligible])).await?;
+        self.grant("an ISR below its minimum", self.change(former, &[former])).await?;
+        self.turn("the last member of an ISR", former, FENCE, FENCED).await?;
+        self.leader_epoch += 1;
+        self.turn("a leader that returns", former, SERVE, ACTIVE).await?;
+        let request = self.change(eligible, &[eligible]);
+        self.alter("a recovery of a leader from the ELR", recovering(request), ErrorCode::INVALID_REQUEST)
+            .await?;
+        self.grant("a member of the ELR behind another replica", self.change(eligible, &[eligible])).await
+    }
+
+    /// While the whole ELR is fenced, only an unclean election finds a leader.
+    async fn elect_uncleanly(&mut self) -> Step {
+        let [eligible, other, leader] = self.ids;
+        for id in [eligible, leader] {
+            self.turn("a replica that wants to be fenced", id, FENCE, FENCED).await?;
+        }
+        self.elect("a fenced ELR", PREFERRED, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE).await?;
+        self.elect("a replica outside a fenced ELR", UNCLEAN, ErrorCode::NONE).await?;
+        // One epoch had no leader.
+        self.leader_epoch += 2;
+        self.grant("an unclean leader", recovering(self.change(other, &[other]))).await
+    }
+
+    async fn stop_all(&mut self) -> Step {
         for id in self.ids {
             self.turn("a shutdown of a broker that wants to be fenced", id, (true, true), STOPPED).await?;
         }
@@ -488,6 +553,19 @@ impl Brokers<'_> {
         same(step, self.heartbeat(step, id, FAR, SERVE).await?.1, ACTIVE)?;
         self.active.insert(id, FAR);
         Ok(())
+    }
+
+    async fn elect(&mut self, step: &str, election_type: i8, expected: ErrorCode) -> Step {
+        let topic_partitions =
+            Some(vec![TopicPartitions { topic: self.topic.0.clone(), partitions: vec![0] }]);
+        let request =
+            ElectLeadersRequest { election_type, topic_partitions, timeout_ms: PATIENCE.as_millis() as i32 };
+        let (code, ()) = ElectLeadersRequest::part(self.send(request).await?).ok_or(End::Stalled)?;
+        // The controller also elects preferred leaders on its own.
+        if (election_type, expected, code) == (PREFERRED, ErrorCode::NONE, ErrorCode::ELECTION_NOT_NEEDED) {
+            return Ok(());
+        }
+        compare::<ElectLeadersRequest>(step, code.0, expected)
     }
 
     async fn keep_alive(&mut self) -> Step {
@@ -570,7 +648,10 @@ impl Brokers<'_> {
     /// Requests about topics go to the broker's port.
     async fn call<R: ApiRequest<Response: 'static>>(&mut self, request: R) -> Step<R::Response> {
         self.asked = R::API_KEY;
-        let is_admin = matches!(R::API_KEY, ApiKey::CreateTopics | ApiKey::AlterPartitionReassignments);
+        let is_admin = matches!(
+            R::API_KEY,
+            ApiKey::CreateTopics | ApiKey::AlterPartitionReassignments | ApiKey::ElectLeaders
+        );
         let client = if is_admin { &mut *self.admin } else { &mut self.peer };
         let response = client.ask(self.cluster.node, request, i16::MAX, PATIENCE).await;
         response.map_err(|failure| match failure.is_unsupported() {
@@ -578,6 +659,11 @@ impl Brokers<'_> {
             false => End::Stalled,
         })
     }
+}
+
+fn recovering(mut request: AlterPartitionRequest) -> AlterPartitionRequest {
+    request.topics[0].partitions[0].leader_recovery_state = RECOVERING;
+    request
 }
 
 fn compare<R: ApiRequest>(step: &str, found: i16, expected: ErrorCode) -> Step {

@@ -123,6 +123,19 @@ pub(super) async fn retention(s: &mut Script) -> Step {
     s.append(s.produce_one("k"), 12).await
 }
 
+/// An idle log that never rolled expires too, by time and by size, and each time goes on at its end.
+pub(super) async fn sole_segment(s: &mut Script) -> Step {
+    s.create_segmented(&[("retention.ms", HOUR)]).await?;
+    for offset in 0..2 {
+        s.append(s.produce(batch_of("k", &[now() - 9 * HOUR_MS])), offset).await?;
+        eventually!(s, "the start of a log whose only segment is old", s.offset(EARLIEST).await?, offset + 1);
+    }
+    s.append(s.produce_one("k"), 2).await?;
+    s.ok("retention.bytes", s.alter(SET, "retention.bytes", "0")).await?;
+    eventually!(s, "the start of a log whose only segment is too large", s.offset(EARLIEST).await?, 3);
+    s.append(s.produce_one("k"), 3).await
+}
+
 /// Compaction among tombstones and transactions, with a `delete.retention.ms` that lets their markers go too.
 pub(super) async fn compaction(s: &mut Script) -> Step {
     let mut producer = Producer::newest(s).await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::consumer_groups::Consumer;
 use super::groups::Member;
@@ -177,6 +177,74 @@ pub(super) async fn deposed_group_coordinator(s: &mut Script) -> Step {
             instance.join.member_id = joined.member_id.clone();
             replaced.has_members(&[&instance]).await?;
         }
+    }
+    Ok(())
+}
+
+pub(super) async fn timed_out_group_writes(s: &mut Script) -> Step {
+    await_first_responses(s, Duration::ZERO).await
+}
+
+/// These are sent late, so they still wait when their coordinator learns that it was deposed.
+pub(super) async fn abandoned_group_writes(s: &mut Script) -> Step {
+    await_first_responses(s, RETRIED / 2).await
+}
+
+/// Each kind of write is sent once to a coordinator that has been cut off for `delay`. No retry hides its own response, and what
+/// succeeds lasts.
+async fn await_first_responses(s: &mut Script, delay: Duration) -> Step {
+    async fn succeeds<R: Request>(s: &mut Script, node: Node, request: R) -> Step<bool> {
+        Ok(matches!(s.once(node, request, LONG_MS).await?, Some((ErrorCode::NONE, _))))
+    }
+    let node = s.attempt.roles()?.isolated;
+    s.create_partitions(1).await?;
+    s.fork().take_name_at(node, GROUP_KEY).await?;
+    let (mut committed, mut cleared) = (s.moving_group("a").await?, s.moving_group("b").await?);
+    let (mut deleted, mut classic) = (s.moving_group("c").await?, s.moving_group("d").await?);
+    let mut consumers = s.moving_group("e").await?;
+    let (mut member, mut consumer) = (Member::new(&classic, None), Consumer::new(&consumers, "a"));
+    member.join_alone(&mut classic).await?;
+    consumers.lengthen_sessions().await?;
+    consumers.settle(&mut [&mut consumer], &[1]).await?;
+    let requests = (committed.commit(2, ""), cleared.delete_offset(), deleted.delete_group());
+
+    s.await_stage(Stage::Isolated).await?;
+    let timed_out = Instant::now() + RETRIED;
+    sleep(delay).await;
+    let (is_committed, is_cleared, is_deleted, has_member_left, has_consumer_left, ()) = tokio::try_join!(
+        succeeds(&mut committed, node, requests.0),
+        succeeds(&mut cleared, node, requests.1),
+        succeeds(&mut deleted, node, requests.2),
+        succeeds(&mut classic, node, member.leave()),
+        succeeds(&mut consumers, node, consumer.bare(LEAVE)),
+        async {
+            s.await_takeover().await?;
+            sleep_until(timed_out).await;
+            s.await_stage(Stage::Rejoined).await
+        }
+    )?;
+    for (step, is_confirmed, group, offsets) in [
+        ("the offsets after a confirmed OffsetCommit", is_committed, &mut committed, vec![2]),
+        ("the offsets after a confirmed OffsetDelete", is_cleared, &mut cleared, vec![]),
+        ("the offsets after a confirmed DeleteGroups", is_deleted, &mut deleted, vec![]),
+    ] {
+        if is_confirmed {
+            group.await_coordinator(Stage::Rejoined).await?;
+            same(step, group.offsets().await?, offsets)?;
+        }
+    }
+    if has_member_left {
+        classic.await_coordinator(Stage::Rejoined).await?;
+        let members = classic.ok("a group that was left", classic.describe_group()).await?.members;
+        same("the members after the last one's confirmed LeaveGroup", members.len(), 0)?;
+    }
+    if has_consumer_left {
+        consumers.await_coordinator(Stage::Rejoined).await?;
+        same(
+            "the members after a confirmed departure",
+            consumers.describe_consumers().await?.members.len(),
+            0,
+        )?;
     }
     Ok(())
 }

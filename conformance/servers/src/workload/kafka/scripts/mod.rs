@@ -89,7 +89,7 @@ use crate::workload::{Context, Nemesis, Requirement, Stop};
 pub(super) use cluster::BROKER;
 pub(super) use requests::Request;
 use script::Script;
-pub(super) use topics::{DELETE, SET};
+pub(super) use topics::{DELETE, PREFERRED, SET, UNCLEAN};
 
 const RECORDS: Requirement = ("clients/responses/1", "that writes, reads and lookups get Kafka's responses");
 const CLEANUP: Requirement = (
@@ -139,6 +139,7 @@ impl Scripted for Kafka {
         CLEANUP => cleanup::{retained_producer, uncommitted_cleanup, former_compaction};
         CLEANUP => compacted_logs::{kept_tombstones, expired_tombstones};
         CLEANUP => cleanup::{retention, compaction, compaction_lag, producer_expiry};
+        CLEANUP => cleanup::{sole_segment};
         TOPICS => setting_values::{list_settings, setting_bounds, shared_minimum};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
@@ -179,6 +180,7 @@ impl Scripted for Kafka {
         GROUPS => consumer_groups::{assignors, classic_members, full_group, cooperative_upgrade};
         GROUPS => offsets::{commits, offset_expiry, random_offsets, recreated_offsets};
         GROUPS => group_failover::{deposed_group_coordinator, refused_group_writes, inherited_groups};
+        GROUPS => group_failover::{timed_out_group_writes, abandoned_group_writes};
         GROUPS => slow_coordinators::{late_assignment, queued_offsets, queued_deletion};
         GROUPS => pairs::{offset_pairs};
         GROUPS => group_joins::{full_classic_group, repeated_requests, absent_instances};

@@ -35,8 +35,8 @@ pub(super) const APPEND: i8 = 2;
 pub(super) const SUBTRACT: i8 = 3;
 
 /// The types of ElectLeaders.
-pub(super) const PREFERRED: i8 = 0;
-pub(super) const UNCLEAN: i8 = 1;
+pub(in crate::workload::kafka) const PREFERRED: i8 = 0;
+pub(in crate::workload::kafka) const UNCLEAN: i8 = 1;
 
 pub(super) const UNKNOWN_BROKER: i32 = 9999;
 pub(super) const TIMEOUT_MS: i32 = 30_000;
