@@ -1,12 +1,13 @@
 //! Leaves the files of a compaction that a crash has interrupted.
 //!
-//! Kafka's cleaner writes a new segment as `.cleaned`, renames it to `.swap`, and only then removes the old one. Here the new segment is a
-//! copy of one that is clean already, and the old one stays. So nothing is lost, whether a broker completes the swap or discards it.
+//! Kafka's cleaner writes a new segment as `.cleaned`, renames it to `.swap`, and only then removes the old ones. Here the new segment joins
+//! some that are clean already, and those stay. So nothing is lost, whether a broker completes the swap or discards it.
 //! Only logs in a `cleaner-offset-checkpoint` are touched.
 
 use std::io;
 
 use fastrand::Rng;
+use highwater_core::batch::BatchHeader;
 use highwater_log::disk::join;
 use highwater_log::files::offsets::{self, CLEANER_OFFSETS};
 
@@ -15,8 +16,8 @@ use super::{Files, base_offset, folders_with};
 const CLEANED: &str = ".cleaned";
 const SWAP: &str = ".swap";
 
-/// The extensions of a segment's files.
-const EXTENSIONS: [&str; 4] = ["log", "index", "timeindex", "txnindex"];
+/// The most segments that are joined.
+const JOINED_MAX: usize = 3;
 
 /// Returns in how many logs it left such files.
 pub(in crate::workload) fn interrupt(files: &dyn Files, rng: &mut Rng) -> io::Result<usize> {
@@ -33,67 +34,126 @@ pub(in crate::workload) fn interrupt(files: &dyn Files, rng: &mut Rng) -> io::Re
     Ok(count)
 }
 
-/// Copies one segment below the first dirty offset: a part of it as `.cleaned`, or all of its files as `.swap`.
+/// Joins segments below the first dirty offset, and leaves a part of the result as `.cleaned`, or all of it as `.swap`.
 fn interrupt_log(files: &dyn Files, log: &str, dirty: u64, rng: &mut Rng) -> io::Result<bool> {
     let names = files.names(log).unwrap_or_default();
     let mut bases: Vec<u64> = names.iter().filter_map(|name| base_offset(name)).collect();
     bases.sort_unstable();
     let clean: Vec<u64> = bases.windows(2).filter(|pair| pair[1] <= dirty).map(|pair| pair[0]).collect();
-    let is_interrupted = names.iter().any(|name| name.contains(CLEANED) || name.contains(SWAP));
-    let Some(base) = rng.choice(clean).filter(|_| !is_interrupted) else { return Ok(false) };
-    let mut segment = Vec::new();
-    for name in EXTENSIONS.map(|extension| format!("{base:020}.{extension}")) {
-        if names.contains(&name) {
-            let path = join(log, &name);
-            let Some(bytes) = files.read(&path)? else { return Ok(false) };
-            segment.push((path, bytes));
-        }
+    if clean.is_empty() || names.iter().any(|name| name.contains(CLEANED) || name.contains(SWAP)) {
+        return Ok(false);
     }
-    match &segment[..] {
-        [(path, batches), ..] if rng.u8(..3) == 0 => {
-            files.create(&format!("{path}{CLEANED}"), &batches[..rng.usize(..=batches.len())])?;
-        }
-        all => all.iter().try_for_each(|(path, bytes)| files.create(&format!("{path}{SWAP}"), bytes))?,
+    let count = rng.usize(1..=JOINED_MAX.min(clean.len()));
+    let joined = &clean[rng.usize(..=clean.len() - count)..][..count];
+    // Empty if the segment has no such file.
+    let read = |base: u64, extension: &str| match format!("{base:020}.{extension}") {
+        name if names.contains(&name) => files.read(&join(log, &name)),
+        _ => Ok(Some(Vec::new())),
+    };
+    let Some(segment) = Segment::join(joined, read)? else { return Ok(false) };
+    let path = |extension: &str, suffix: &str| join(log, &format!("{:020}.{extension}{suffix}", joined[0]));
+    if rng.u8(..3) == 0 {
+        files.create(&path("log", CLEANED), &segment.batches[..rng.usize(..=segment.batches.len())])?;
+        return Ok(true);
+    }
+    files.create(&path("log", SWAP), &segment.batches)?;
+    files.create(&path("index", SWAP), &[])?;
+    files.create(&path("timeindex", SWAP), &segment.times)?;
+    if !segment.aborted.is_empty() {
+        files.create(&path("txnindex", SWAP), &segment.aborted)?;
     }
     Ok(true)
+}
+
+/// A segment's files. Its index of offsets is empty, which only makes lookups slower.
+#[derive(Default)]
+struct Segment {
+    batches: Vec<u8>,
+    times: Vec<u8>,
+    aborted: Vec<u8>,
+}
+
+impl Segment {
+    /// `None` if a file or a segment's range of offsets is too large, or a batch is not in Kafka's format.
+    fn join(
+        bases: &[u64],
+        read: impl Fn(u64, &str) -> io::Result<Option<Vec<u8>>>,
+    ) -> io::Result<Option<Self>> {
+        let mut all = Self::default();
+        for &base in bases {
+            let (Some(batches), Some(aborted)) = (read(base, "log")?, read(base, "txnindex")?) else {
+                return Ok(None);
+            };
+            all.batches.extend(batches);
+            all.aborted.extend(aborted);
+        }
+        Ok(time_index(bases[0], &all.batches).map(|times| Self { times, ..all }))
+    }
+}
+
+/// Has one entry, for the first batch with the largest timestamp, which a closed segment must have.
+fn time_index(base: u64, batches: &[u8]) -> Option<Vec<u8>> {
+    let (mut position, mut largest, mut entry) = (0, -1, Vec::new());
+    while position < batches.len() {
+        let header = BatchHeader::parse(&batches[position..]).ok()?;
+        let offset = i32::try_from((header.end_offset() - 1).checked_sub_unsigned(base)?).ok()?;
+        if header.max_timestamp > largest {
+            largest = header.max_timestamp;
+            entry = [&largest.to_be_bytes()[..], &offset.to_be_bytes()].concat();
+        }
+        position += header.size;
+    }
+    (position == batches.len()).then_some(entry)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
+    use highwater_core::batch::BatchBuilder;
+
     use super::super::directory_with;
     use super::*;
 
+    fn batch(offset: i64, timestamp: i64) -> Vec<u8> {
+        let mut batch = BatchBuilder::default();
+        batch.record(timestamp, Some(b"key"), Some(b"value"));
+        [&offset.to_be_bytes(), &batch.build()[size_of::<i64>()..]].concat()
+    }
+
     #[test]
-    fn only_a_clean_segment_is_copied_and_only_once() {
-        let files: [(&str, &[u8]); 7] = [
+    fn only_clean_segments_are_joined_and_only_once() {
+        let (first, second) = (batch(1, 10), batch(3, 20));
+        let files: [(&str, &[u8]); 8] = [
             ("data/cleaner-offset-checkpoint", b"0\n2\nt 0 7\ndeleted 0 9\n"),
-            ("data/t-0/00000000000000000000.log", b"clean"),
-            ("data/t-0/00000000000000000000.txnindex", b"aborted"),
-            ("data/t-0/00000000000000000005.log", b"partly dirty"),
-            ("data/t-0/00000000000000000009.log", b"active"),
-            ("data/u-0/00000000000000000000.log", b"never compacted"),
-            ("data/u-0/00000000000000000005.log", b"active"),
+            ("data/t-0/00000000000000000001.log", &first),
+            ("data/t-0/00000000000000000002.log", &second),
+            ("data/t-0/00000000000000000002.txnindex", b"aborted"),
+            ("data/t-0/00000000000000000005.log", &batch(8, 30)),
+            ("data/t-0/00000000000000000009.log", &batch(9, 40)),
+            ("data/u-0/00000000000000000001.log", &first),
+            ("data/u-0/00000000000000000002.log", &second),
         ];
-        let mut outcomes = BTreeSet::new();
-        for seed in 0..30 {
+        let mut swaps = BTreeSet::new();
+        for seed in 0..40 {
             let (scratch, rng) = (directory_with(&files), &mut Rng::with_seed(seed));
             let directory = &scratch.path();
             assert_eq!([(); 2].map(|()| interrupt(directory, rng).unwrap()), [1, 0]);
-            let read = |path: &str| Files::read(directory, path).unwrap().unwrap();
-            assert!(files.iter().all(|(path, bytes)| read(path) == *bytes));
-            let mut added = directory.names("data/t-0").unwrap();
-            added.retain(|name| !files.iter().any(|(path, _)| path.ends_with(name)));
-            added.sort();
-            for path in added.iter().map(|name| format!("data/t-0/{name}")) {
-                match path.strip_suffix(SWAP) {
-                    Some(original) => assert_eq!(read(&path), read(original)),
-                    None => assert!(b"clean".starts_with(&read(&path))),
-                }
+            let read = |path: &str| Files::read(directory, path).ok().flatten();
+            assert!(files.iter().all(|(path, bytes)| read(path).unwrap() == *bytes));
+            for base in [1, 2, 5, 9] {
+                let file = |extension| read(&format!("data/t-0/{base:020}.{extension}.swap"));
+                swaps.extend(file("log").map(|log| (log, file("timeindex").unwrap(), file("txnindex"))));
             }
-            outcomes.insert(added.join(" ").replace(&"0".repeat(20), ""));
         }
-        assert_eq!(Vec::from_iter(outcomes), [".log.cleaned", ".log.swap .txnindex.swap"]);
+        let time =
+            |timestamp: i64, offset: i32| [&timestamp.to_be_bytes()[..], &offset.to_be_bytes()].concat();
+        let aborted = Some(b"aborted".to_vec());
+        let expected = [
+            ([&first[..], &second].concat(), time(20, 2), aborted.clone()),
+            (first, time(10, 0), None),
+            (second, time(20, 1), aborted),
+        ];
+        assert_eq!(swaps, expected.into());
     }
 }

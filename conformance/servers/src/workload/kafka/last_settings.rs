@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::{Membership, Op};
+use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::{InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest};
@@ -58,6 +59,8 @@ pub(super) struct Aged {
     /// Each group has offsets for these. They are of two topics, and members subscribe to the first.
     pub(super) partitions: [Partition; 2],
     pub(super) producer_id: i64,
+    /// That of an even older transactional id, which is used again before the other expires.
+    pub(super) busy_producer_id: i64,
     /// Set once all groups await the restart. They cannot be prepared twice.
     pub(super) is_prepared: OnceLock<()>,
     /// Set once the transactional id has expired.
@@ -70,6 +73,10 @@ pub(super) fn group(client: &Client, fate: Fate) -> Str {
 
 pub(super) fn transactional_id(client: &Client) -> Str {
     format!("{}aged", client.shared.context.prefix).into()
+}
+
+pub(super) fn busy_transactional_id(client: &Client) -> Str {
+    format!("{}aged-busy", client.shared.context.prefix).into()
 }
 
 fn is_possible(kafka: &Kafka) -> Completed {
@@ -116,20 +123,26 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
     check(joined.error_code)?;
     let request = LeaveGroupRequest { group_id, member_id: joined.member_id, members: Vec::new() };
     check(client.ask(node, request, LEAVES_ALONE, TIMEOUT).await?.error_code)?;
+    let busy_producer_id = init(client, node, busy_transactional_id(client)).await?;
+    let producer_id = init(client, node, transactional_id(client)).await?;
+    Ok(Aged {
+        written: Instant::now(),
+        partitions,
+        producer_id,
+        busy_producer_id,
+        is_prepared: OnceLock::new(),
+        is_forgotten: OnceLock::new(),
+    })
+}
+
+async fn init(client: &mut Client, node: Node, id: Str) -> Result<i64, Failure> {
     let request = InitProducerIdRequest {
-        transactional_id: Some(transactional_id(client)),
+        transactional_id: Some(id),
         transaction_timeout_ms: 60_000,
         ..Default::default()
     };
     let given = client.ask(node, request, i16::MAX, TIMEOUT).await?;
-    check(given.error_code)?;
-    Ok(Aged {
-        written: Instant::now(),
-        partitions,
-        producer_id: given.producer_id,
-        is_prepared: OnceLock::new(),
-        is_forgotten: OnceLock::new(),
-    })
+    check(given.error_code).map(|()| given.producer_id)
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

@@ -16,7 +16,7 @@ use super::topics::SET;
 use super::transactions::Producer;
 use crate::workload::kafka::Shared;
 use crate::workload::kafka::last_settings::{
-    Aged, FATES, OFFSET_RETENTION, RETENTION, group, transactional_id,
+    Aged, FATES, OFFSET_RETENTION, RETENTION, busy_transactional_id, group, transactional_id,
 };
 use crate::workload::kafka::settings::{ID_EXPIRY_INTERVAL, ID_RETENTION};
 use crate::workload::kafka::topic_settings::describing;
@@ -139,7 +139,7 @@ async fn outlasts_other(s: &mut Script, aged: &Aged, what: &str) -> Step<bool> {
     s.has_offset().await
 }
 
-/// A transactional id that was not used for its retention time is forgotten.
+/// A transactional id that was not used for its retention time is forgotten. An older one that was used is kept.
 ///
 /// This runs among the other scripts. Until the restart after theirs the retention is the age of that id, which is much older than their ids.
 pub(super) async fn aged_producer(s: &mut Script) -> Step {
@@ -149,6 +149,13 @@ pub(super) async fn aged_producer(s: &mut Script) -> Step {
     let (old, later) =
         (Producer { id: aged.producer_id, ..Producer::default() }, &shared.context.later_settings);
     s.name = transactional_id(&s.client);
+    let mut busy = Script { name: busy_transactional_id(&s.client), ..s.fork() };
+    let mut producer = Producer { id: aged.busy_producer_id, ..Producer::default() };
+    let used = (!s.attempt.is_repeated()).then(Instant::now);
+    if used.is_some() {
+        busy.ok("an old producer", producer.add_group(&busy)).await?;
+        producer.end(&mut busy, false).await?;
+    }
     s.await_stage(Stage::LastMoment).await?;
     // Compaction would remove the records that the tombstone must cancel.
     let mut request = s.alter(SET, "min.compaction.lag.ms", WEEK_MS);
@@ -167,7 +174,14 @@ pub(super) async fn aged_producer(s: &mut Script) -> Step {
     );
     s.refuses_expired(&old).await?;
     aged.is_forgotten.get_or_init(|| ());
-    Ok(())
+    busy.await_stage(Stage::Restarted).await?;
+    let is_kept = busy.has_producer(&producer).await?;
+    match used.filter(|used| used.elapsed() < HEAD_START) {
+        Some(_) => {
+            s.attempt.same_data("whether a transactional id that was just used is kept", is_kept, true)
+        }
+        None => Ok(()),
+    }
 }
 
 /// That id stays forgotten after a restart with a long retention, and gets another producer id.
