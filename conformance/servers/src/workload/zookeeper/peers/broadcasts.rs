@@ -9,9 +9,9 @@ use highwater_jute::quorum::packet;
 use highwater_jute::txn::ErrorTxn;
 use highwater_jute::{ErrorCode, OpCode, Transaction, Txn, TxnHeader};
 use highwater_net::TcpListener;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::wire::{FOLLOWING, Link, QUIET, SIGNATURE, Vote, write_packet};
+use super::wire::{FOLLOWING, Link, PATIENCE, QUIET, SIGNATURE, Vote, write_packet};
 use super::{LATER_ANSWER, LEADER, Nemesis, Peers, Played, SYNCHRONISES, Stop, restart, same, what, widen};
 use crate::workload::zookeeper::connection::Report;
 use crate::workload::{Completed, Requirement};
@@ -85,7 +85,24 @@ impl Broadcast {
     /// Sends what is queued, and waits for the ACK of this zxid or else of the last proposal.
     pub(super) async fn await_ack(&mut self, awaited: Option<i64>) -> Played {
         self.flush().await?;
-        self.link.skip_to("ACK", packet::ACK, awaited.unwrap_or(self.proposed)).await.map(drop)
+        if let Some(zxid) = awaited {
+            return self.link.skip_to("ACK", packet::ACK, zxid).await.map(drop);
+        }
+        // A follower with a slow disk would give a silent leader up.
+        let (end, mut pinged) = (Instant::now() + PATIENCE, Instant::now());
+        while Instant::now() < end {
+            if pinged.elapsed() >= QUIET {
+                self.link.send(packet::PING, self.proposed, None).await?;
+                pinged = Instant::now();
+            }
+            if !self.link.is_quiet().await {
+                let (kind, zxid, _) = self.link.receive().await?.ok_or("the connection ended before ACK")?;
+                if kind == packet::ACK && zxid >= self.proposed {
+                    return Ok(());
+                }
+            }
+        }
+        Err("no ACK came".to_owned())
     }
 
     /// Like [`Self::await_ack`], with a batch right behind what is queued.

@@ -57,7 +57,11 @@ impl Peers {
         settings: &Settings,
         rng: &mut Rng,
     ) -> Result<i64, Stop> {
-        let backlog = setting(settings, "snapCount").filter(|count| *count <= BACKLOG_MAX).unwrap_or(BATCH);
+        // ZooKeeper counts preallocated space against this limit, so it would start a file for each proposal.
+        let rolls_by_size = settings.contains_key("snapSizeLimitInKb");
+        let backlog = setting(settings, "snapCount")
+            .filter(|count| *count <= BACKLOG_MAX && !rolls_by_size)
+            .unwrap_or(BATCH);
         // With an empty tree, restarts and snapshots are quick.
         let (empty, end) = (tree(0), Instant::now() + TIME);
         let mut start = Start::Snapshot(&empty, |_, zero| zero + 1);
