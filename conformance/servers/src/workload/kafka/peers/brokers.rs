@@ -482,7 +482,7 @@ impl Brokers<'_> {
         self.grant("a member of the ELR behind another replica", self.change(eligible, &[eligible])).await
     }
 
-    /// While the whole ELR is fenced, only an unclean election finds a leader.
+    /// While the whole ELR is fenced, only an unclean election finds a leader. The old ELR has another history from then on.
     async fn elect_uncleanly(&mut self) -> Step {
         let [eligible, other, leader] = self.ids;
         for id in [eligible, leader] {
@@ -492,7 +492,15 @@ impl Brokers<'_> {
         self.elect("a replica outside a fenced ELR", UNCLEAN, ErrorCode::NONE).await?;
         // One epoch had no leader.
         self.leader_epoch += 2;
-        self.grant("an unclean leader", recovering(self.change(other, &[other]))).await
+        self.grant("an unclean leader", recovering(self.change(other, &[other]))).await?;
+        self.turn("an unclean leader that wants to be fenced", other, FENCE, FENCED).await?;
+        self.turn("a replica that was eligible", eligible, SERVE, ACTIVE).await?;
+        self.elect(
+            "the ELR from before an unclean election",
+            PREFERRED,
+            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+        )
+        .await
     }
 
     async fn stop_all(&mut self) -> Step {
