@@ -108,7 +108,9 @@ pub(super) async fn closing_sessions(s: &mut Script) -> Step {
             other.stat(&replaced).await?.is_some(),
             is_replaced,
         )?;
-        other.gets("the parent of a closed session's znodes", delete(&parent), OK).await?;
+        // ZooKeeper 3.9.5 has refused this with NotEmpty for a moment.
+        let step = "the parent of a closed session's znodes";
+        eventually!(s, &format!("the error for {step}"), other.ask(step, delete(&parent)).await?.err(), None);
         other.ok("a session", Request::CloseSession(())).await?;
     }
     Ok(())
