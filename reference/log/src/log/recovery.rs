@@ -305,6 +305,11 @@ impl<D: Disk> SegmentScanner<'_, D> {
         let mut contents = Contents { size: bounds.file_size, end: log.base, ..Contents::default() };
         contents.notes.latest = times.last()?;
         if let Some(next) = bounds.next_base {
+            // A crash while the indexes are rebuilt leaves them empty.
+            let first = || Scan::new(&log.file, 0, bounds.file_size, 0).header().ok().flatten();
+            if contents.notes.latest.is_none() && first().is_some_and(|first| first.max_timestamp >= 0) {
+                return Ok(None);
+            }
             contents.end = next;
             return Ok(Some(contents));
         }

@@ -211,6 +211,15 @@ on_both_disks! {
         assert_eq!(log.view().epochs().starts().len(), 4);
     }
 
+    fn indexes_that_a_crash_left_empty_are_made_anew(disk) {
+        let (_, bases) = many_segments(disk);
+        for suffix in [".index", ".timeindex"] {
+            write(disk, &path(bases[0], suffix), &[]);
+        }
+        let (log, _) = reopen(disk, clean()).expect("opened");
+        assert_eq!(log.offset_for_timestamp(0).expect("looked up").map(|found| found.offset), Some(0));
+    }
+
     fn index_that_leads_astray_is_not_believed(disk) {
         let (bytes, bases) = many_segments(disk);
         for base in &bases {
