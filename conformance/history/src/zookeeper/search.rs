@@ -5,8 +5,8 @@
 //!
 //! An operation with an unknown outcome is pending for ever, and thousands of them would make that slow. So they wait in a pool, where
 //! equal ones are only counted. At first the search uses as few of them as it can. Where it is stuck, it goes back further and further,
-//! and uses more. That finds a linearization quickly, but proves nothing if it fails. The proof is a full search of the last
-//! operations, from any state and with the whole pool.
+//! and uses more: at once as many as a jump in the version needs. That finds a linearization quickly, but proves nothing if it fails.
+//! The proof is a full search of the last operations, from any state and with the whole pool.
 
 use std::collections::VecDeque;
 
@@ -100,6 +100,21 @@ struct Class<'a> {
     /// Sorted. The earliest are used first.
     starts: Vec<Time>,
     spent: usize,
+}
+
+/// How much of the pool a return may use.
+#[derive(Debug, Clone, Copy)]
+struct Bounds {
+    /// The number of operations that it takes.
+    depth: usize,
+    /// The number of ways to one point that are kept.
+    width: usize,
+}
+
+impl Bounds {
+    fn of(depth: usize) -> Self {
+        Self { depth, width: (depth / 4).max(1) }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
@@ -244,12 +259,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Passes a return, taking up to `depth` operations from the pool. Returns false, and changes nothing, if it cannot.
+    /// Passes a return. Returns false, and changes nothing, if it cannot within the bounds.
     fn pass_return(
         &mut self,
         time: Time,
         at: usize,
-        depth: usize,
+        Bounds { depth, width }: Bounds,
         work: &mut u64,
     ) -> Result<bool, Exhausted> {
         if self.now.configurations.iter().all(|one| one.done.contains(&at)) {
@@ -257,7 +272,7 @@ impl<'a> Search<'a> {
             self.now.pending.retain(|other| *other != at);
             return Ok(true);
         }
-        let (mut visited, mut next, width) = (Visited::default(), Visited::default(), (depth / 4).max(1));
+        let (mut visited, mut next) = (Visited::default(), Visited::default());
         let mut queue: VecDeque<_> = self.now.configurations.iter().map(|one| (one.clone(), 0)).collect();
         while let Some((mut one, taken)) = queue.pop_front() {
             spend(work, 1 + self.now.pending.len() / 4)?;
@@ -308,14 +323,14 @@ impl<'a> Search<'a> {
         Ok(true)
     }
 
-    fn pass(&mut self, event: usize, depth: usize, work: &mut u64) -> Result<bool, Exhausted> {
+    fn pass(&mut self, event: usize, bounds: Bounds, work: &mut u64) -> Result<bool, Exhausted> {
         if event == self.points.len() * STRIDE {
             self.points.push(self.now.clone());
         }
         let (time, is_return, at) = self.events[event];
         spend(work, self.now.configurations.len())?;
         if is_return {
-            return self.pass_return(time, at, depth, work);
+            return self.pass_return(time, at, bounds, work);
         }
         let place =
             self.now.pending.partition_point(|other| self.operations[*other].end <= self.operations[at].end);
@@ -326,19 +341,29 @@ impl<'a> Search<'a> {
         Ok(true)
     }
 
+    /// How many writes it takes to reach the versions that the pending operations require. 0 if the pool has fewer.
+    fn missing_writes(&self) -> usize {
+        let version = |step: &Step| if let Step::Is(state) = step { state.version } else { None };
+        let steps = self.now.pending.iter().flat_map(|at| &self.operations[*at].steps);
+        let reached = self.now.configurations.iter().filter_map(|one| one.state.version).min();
+        let missing = steps.filter_map(version).max().map_or(0, |wanted| wanted - reached.unwrap_or(-1));
+        let left: usize = self.classes.iter().map(|class| class.starts.len() - class.spent).sum();
+        usize::try_from(missing).ok().filter(|it| *it <= left + self.now.pending.len()).unwrap_or(0)
+    }
+
     /// Goes back to a point, and searches again up to an event.
     fn retry(
         &mut self,
         point: usize,
         through: usize,
-        depth: usize,
+        bounds: Bounds,
         work: &mut u64,
     ) -> Result<bool, Exhausted> {
         self.points.truncate(point + 1);
         self.now = self.points[point].clone();
         self.spent.drain(self.now.spent..).for_each(|class| self.classes[class].spent -= 1);
         for event in point * STRIDE..=through {
-            if !self.pass(event, depth, work)? {
+            if !self.pass(event, bounds, work)? {
                 return Ok(false);
             }
         }
@@ -359,7 +384,7 @@ fn is_refuted(
     let window: Vec<Operation> = kept.iter().map(|at| relaxed(&operations[*at])).collect();
     let mut search = Search::new(&window, may_expire);
     for event in 0..search.events.partition_point(|(time, ..)| Some(*time) <= operations[last].end) {
-        if !search.pass(event, usize::MAX, work)? {
+        if !search.pass(event, Bounds::of(usize::MAX), work)? {
             return Ok(true);
         }
     }
@@ -403,13 +428,14 @@ pub(super) fn check(
 ) -> Result<Verdict, Exhausted> {
     let mut search = Search::new(operations, may_expire);
     for event in 0..search.events.len() {
-        if search.pass(event, 0, work)? || search.pass(event, 4, work)? {
+        if search.pass(event, Bounds::of(0), work)? || search.pass(event, Bounds::of(4), work)? {
             continue;
         }
-        let (last, mut size) = (search.events[event].2, 1);
+        let (last, missing, mut size) = (search.events[event].2, search.missing_writes(), 1);
         for round in 0..usize::BITS / 2 {
             let point = (event / STRIDE).saturating_sub(1 << round);
-            if search.retry(point, event, 4 << round, work)? {
+            let bounds = Bounds { depth: missing.max(4 << round), ..Bounds::of(4 << round) };
+            if search.retry(point, event, bounds, work)? {
                 size = 0;
                 break;
             }

@@ -120,6 +120,25 @@ fn search_that_runs_out_of_steps_is_unverified() {
     assert!(registers.checked().is_ok() && registers.unverified[0].contains("gave up"));
 }
 
+#[test]
+fn long_run_of_writes_without_responses_is_searched() {
+    let verdict = |version: u32| {
+        let mut lines = "a 1 1 2 ok create path=/a data=first stat.version=0\n".to_owned();
+        for n in 0..120 {
+            let expected = if n % 4 == 0 { format!("version={n}") } else { String::new() };
+            lines += &format!("w{n} 1 {0} {0} unknown set-data path=/a data=v{n} {expected}\n", 3 + n);
+        }
+        lines += "a 1 200 201 ok sync\n";
+        lines += &format!("a 1 202 203 ok get-data path=/a data=v117 stat.version={version}\n");
+        let history = super::history(&lines, '-');
+        let index = Index::of(operations(&history));
+        let registers = Registers::within(&index, &Zxids::of(&index), 1_000_000);
+        (registers.checked().is_ok(), registers.unverified.is_empty())
+    };
+    assert_eq!([verdict(70), verdict(118)], [(true, true); 2]);
+    assert_ne!(verdict(121), (true, true));
+}
+
 /// Writes each history on one line with the search's verdict, for `tests/porcupine`.
 #[test]
 #[ignore = "needs Go: .ci/porcupine"]
