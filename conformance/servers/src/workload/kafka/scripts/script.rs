@@ -12,7 +12,7 @@ use crate::workload::kafka::client::{Client, Failure};
 use crate::workload::kafka::commits::{TRANSACTION_KEY, coordinator, find_coordinator};
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::recorder::lock;
-use crate::workload::scripts::{Attempt, End, Stage, Step, wrong};
+use crate::workload::scripts::{Attempt, End, Stage, Step, sleep_ms, wrong};
 
 /// A timeout that outlasts the scripts. Only the nemesis knows how slow the machine is, so it limits all waits.
 pub(super) const LONG_MS: i32 = 850_000;
@@ -182,7 +182,17 @@ impl Script {
         self.attempt.note_wait(format!("{step}: no response"))?;
         loop {
             let response = match self.route(R::TO, node).await {
-                Ok(node) => Box::pin(self.client.ask(node, request.clone(), highest, wait)).await,
+                Ok(node) => {
+                    let abandoned = self.until_abandoned(R::API_KEY, node);
+                    tokio::select! {
+                        biased;
+                        response = Box::pin(self.client.ask(node, request.clone(), highest, wait)) => response,
+                        () = abandoned => {
+                            self.client.disconnect(node);
+                            Err(Failure::NoResponse(format!("n{node} no longer leads")))
+                        }
+                    }
+                }
                 Err(failure) if failure.is_unsupported() => Err(failure),
                 Err(failure) => Err(Failure::Unsent(failure.to_string())),
             };
@@ -203,6 +213,20 @@ impl Script {
             }
             self.attempt.retry(End::Wrong { step: step.clone(), found: failure.to_string() }).await?;
         }
+    }
+
+    /// Ends when a request need not be answered any more. A leader of Kafka that is deposed leaves a DeleteRecords waiting until its timeout.
+    fn until_abandoned(&self, api: ApiKey, node: Node) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        if api != ApiKey::DeleteRecords || self.partition.leader(&self.client).is_none_or(|it| it.0 != node) {
+            return Box::pin(std::future::pending());
+        }
+        let (shared, partition) = (Arc::clone(&self.client.shared), self.partition.clone());
+        let leader = move || lock(&shared.view).newest(&partition.topic, partition.index)?.leader;
+        Box::pin(async move {
+            while leader().is_none_or(|leader| leader == node) {
+                sleep_ms(500).await;
+            }
+        })
     }
 
     async fn route(&mut self, to: To, node: Option<Node>) -> Result<Node, Failure> {
