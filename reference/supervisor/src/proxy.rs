@@ -57,7 +57,8 @@ pub enum Sender {
     Node(i32),
     /// By the client id of the first Kafka request: `node-1`, or `controller-1`.
     ClientId,
-    /// By the process that owns the socket. This works for any protocol, on Linux.
+    /// By the process that owns the socket. This works for any protocol, on Linux. A connection to ZooKeeper's election port that is
+    /// closed already is identified by its handshake.
     Owner(Owners),
 }
 
@@ -272,6 +273,13 @@ async fn pass(
         Sender::Owner(_) if simulation::is_active() => {
             (Some(simulation::host_at(peer).map(i32::from)), Vec::new())
         }
+        Sender::Owner(ref owners) if links.has_cut_at(route.to) => {
+            let from = match owners.of((peer, own), accepted).await {
+                None => election_sender(&client).await,
+                owner => owner,
+            };
+            (Some(from), Vec::new())
+        }
         Sender::Owner(_) => (None, Vec::new()),
     };
     let ends = (peer, own);
@@ -285,6 +293,20 @@ async fn pass(
         never = connection.find_sender_in_time() => never,
         ended = forward(connection.clone(), said, [client, server]) => ended,
     }
+}
+
+/// The server that the handshake of ZooKeeper's election names, if one has arrived. Servers often close these connections at once,
+/// and then their sockets have no owner.
+async fn election_sender(client: &net::TcpStream) -> Option<i32> {
+    let mut said = [0; 16];
+    let count = timeout(PAUSE, client.as_real()?.peek(&mut said)).await.ok()?.ok()?;
+    let mut longs = said[..count].as_chunks::<8>().0.iter().map(|long| i64::from_be_bytes(*long));
+    // Since 3.5 a negative version comes before the id.
+    let id = match longs.next()? {
+        -65536 | -65535 => longs.next()?,
+        id => id,
+    };
+    u8::try_from(id).ok().map(i32::from)
 }
 
 /// Identifies the connecting node from the header of its first request, and also returns the bytes read. The
@@ -487,6 +509,28 @@ mod tests {
             is_echoed(&mut client, b"one").await?;
             links.heal(|_| true);
             talks().await;
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn closed_election_connection_is_held_by_the_id_in_its_handshake() {
+        run(async {
+            let (node, links) = (TcpListener::bind(loopback(0)).await?, Links::default());
+            let address = proxy(Sender::Owner(Owners::default()), node.local_addr()?, &links).await?;
+            for version in [&[][..], &[-65536], &[-65535]] {
+                let handshake = |id: i64| -> Vec<u8> {
+                    version.iter().chain([&id]).flat_map(|long| long.to_be_bytes()).collect()
+                };
+                links.cut([(1, 2)]);
+                for id in [1, 3] {
+                    TcpStream::connect(address).await?.write_all(&handshake(id)).await?;
+                }
+                hears(&mut node.accept().await?.0, &handshake(3)).await?;
+                assert!(timeout(SILENCE, node.accept()).await.is_err(), "node 1 is heard over a cut link");
+                links.heal(|_| true);
+                hears(&mut node.accept().await?.0, &handshake(1)).await?;
+            }
             Ok(())
         });
     }
