@@ -1,10 +1,12 @@
 //! Elections against a running service. `HIGHWATER_ZOOKEEPER` lists its servers as comma-separated
 //! `HOST:PORT`. `.ci/zookeeper-cases` starts one.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_election::zookeeper_client::{Client, Error as Cause, SessionInfo};
 use highwater_election::{Election, Ended, Error, Offer};
+use highwater_ports::Reservations;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -61,7 +63,7 @@ async fn session_has_one_offer_however_often_it_is_made() {
     assert_eq!((first.path(), first.token()), (again.path(), again.token()));
 }
 
-/// Takes over a session and closes it. Repeats until it has expired, because its owner may take it back.
+/// Takes over a session and closes it. Repeats until it has expired, because a client closes it in the background.
 async fn end(session: SessionInfo) {
     loop {
         match Client::connector().with_session(session.clone()).connect(&servers()).await {
@@ -75,16 +77,20 @@ async fn end(session: SessionInfo) {
 #[ignore = "needs a ZooKeeper: .ci/zookeeper-cases"]
 async fn session_that_the_service_ends_takes_the_leadership_with_it() {
     let election = election("session");
-    let mut first = election.offer().await.expect("an offer");
+    let (_reserved, address, task, client) = through_relay().await;
+    let mut first = election.offer_on(&client).await.expect("an offer");
     let mut second = election.offer().await.expect("an offer");
-    let session = first.client().session().clone();
     let leadership = in_time(first.lead()).await.expect("it leads");
-    in_time(end(session)).await;
+    // Otherwise its owner could take the session back each time.
+    task.abort();
+    in_time(end(client.session().clone())).await;
+    let task = tokio::spawn(relay(TcpListener::bind(address).await.expect("the same port")));
     in_time(leadership.ended()).await;
     assert!(!leadership.holds());
     drop(leadership);
     assert_eq!(in_time(first.lead()).await.err(), Some(Error::SessionOver));
     assert!(in_time(second.lead()).await.expect("the next leads").holds());
+    task.abort();
 }
 
 /// Forwards connections until it is aborted, which closes them all.
@@ -100,16 +106,22 @@ async fn relay(listener: TcpListener) {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs a ZooKeeper: .ci/zookeeper-cases"]
-async fn leader_that_loses_its_connection_is_in_doubt_and_leads_on_in_its_session() {
-    let mut reserved = highwater_ports::Reservations::default();
+/// A client whose only server is a relay, with that relay's port, address and task.
+async fn through_relay() -> (Reservations, SocketAddr, JoinHandle<()>, Client) {
+    let mut reserved = Reservations::default();
     let listener =
         TcpListener::bind(("127.0.0.1", reserved.any().expect("a free port"))).await.expect("a port");
     let address = listener.local_addr().expect("its address");
-    let task: JoinHandle<()> = tokio::spawn(relay(listener));
+    let task = tokio::spawn(relay(listener));
     let client = Client::connector().with_session_timeout(Duration::from_secs(10));
     let client = client.connect(&address.to_string()).await.expect("a session");
+    (reserved, address, task, client)
+}
+
+#[tokio::test]
+#[ignore = "needs a ZooKeeper: .ci/zookeeper-cases"]
+async fn leader_that_loses_its_connection_is_in_doubt_and_leads_on_in_its_session() {
+    let (_reserved, address, task, client) = through_relay().await;
     let mut offer = election("doubt").offer_on(&client).await.expect("an offer");
     let leadership = in_time(offer.lead()).await.expect("it leads");
     let token = leadership.token();
