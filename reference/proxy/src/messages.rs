@@ -13,7 +13,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::checks::{Checks, Exit, Violation};
 use crate::message::{Field, Message, Peer};
-use crate::protocols::Topics;
+use crate::protocols::{Topics, election_dialler};
 use crate::rule::Action;
 use crate::{Rule, lock};
 
@@ -220,7 +220,7 @@ impl Messages {
     /// Like [`Self::serve`], on a listener that may be simulated.
     pub async fn serve_on(self, listener: highwater_net::TcpListener, route: Route, links: Links) {
         let forward = move |connection, read, ends| self.0.clone().forward(connection, read, ends);
-        serve_with(listener, route, links, Arc::new(forward)).await;
+        serve_with(listener, route, links, Arc::new(forward), election_dialler).await;
     }
 
     /// Adds a rule. If several match a message, the oldest applies.

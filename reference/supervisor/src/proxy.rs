@@ -57,8 +57,8 @@ pub enum Sender {
     Node(i32),
     /// By the client id of the first Kafka request: `node-1`, or `controller-1`.
     ClientId,
-    /// By the process that owns the socket. This works for any protocol, on Linux. A connection to ZooKeeper's election port that is
-    /// closed already is identified by its handshake.
+    /// By the process that owns the socket. This works for any protocol, on Linux. A socket that is closed already
+    /// has no owner, and needs a [`SenderName`].
     Owner(Owners),
 }
 
@@ -98,17 +98,26 @@ pub async fn serve_framed(listener: TcpListener, route: Route, links: Links, fra
         [Ok(client), Ok(server)] => framing.clone().forward(connection, read, [client, server]),
         [Err(error), _] | [_, Err(error)] => Box::pin(async { Err(error) }),
     };
-    serve_with(listener.into(), route, links, Arc::new(forward)).await;
+    serve_with(listener.into(), route, links, Arc::new(forward), |_| None).await;
 }
 
 /// [`Framing::forward`] for connections that may be simulated.
 pub type Forward = Arc<dyn Fn(Arc<Connection>, Vec<u8>, [net::TcpStream; 2]) -> Forwarding + Send + Sync>;
 
+/// Finds the node that opened a connection in its first bytes, if the protocol names it.
+pub type SenderName = fn(&[u8]) -> Option<i32>;
+
 /// Like [`serve_framed`], on a listener that may be simulated. A simulated socket's owner is its host.
-pub async fn serve_with(mut listener: net::TcpListener, route: Route, links: Links, forward: Forward) {
+pub async fn serve_with(
+    mut listener: net::TcpListener,
+    route: Route,
+    links: Links,
+    forward: Forward,
+    name: SenderName,
+) {
     loop {
         let (stream, _) = listener.accept("proxy").await;
-        let passing = pass(stream, net::event_time(), route.clone(), links.clone(), forward.clone());
+        let passing = pass(stream, net::event_time(), route.clone(), links.clone(), forward.clone(), name);
         net::spawn(async move {
             // The two nodes see an error as a closed connection.
             let _ = passing.await;
@@ -131,11 +140,14 @@ impl Connection {
     /// The node that opened it, if a node did. Finding a socket's owner takes milliseconds, so it is deferred until it
     /// could matter.
     pub async fn sender(&self) -> Option<i32> {
-        let owner = async || match &self.route.from {
+        *self.from.get_or_init(|| self.owner()).await
+    }
+
+    async fn owner(&self) -> Option<i32> {
+        match &self.route.from {
             Sender::Owner(owners) => owners.of(self.ends, self.accepted).await,
             _ => None,
-        };
-        *self.from.get_or_init(owner).await
+        }
     }
 
     /// The node that it leads to.
@@ -261,6 +273,7 @@ async fn pass(
     route: Route,
     links: Links,
     forward: Forward,
+    name: SenderName,
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
     let (own, peer) = client.addresses()?;
@@ -273,17 +286,17 @@ async fn pass(
         Sender::Owner(_) if simulation::is_active() => {
             (Some(simulation::host_at(peer).map(i32::from)), Vec::new())
         }
-        Sender::Owner(ref owners) if links.has_cut_at(route.to) => {
-            let from = match owners.of((peer, own), accepted).await {
-                None => election_sender(&client).await,
-                owner => owner,
-            };
-            (Some(from), Vec::new())
-        }
         Sender::Owner(_) => (None, Vec::new()),
     };
     let ends = (peer, own);
     let connection = Arc::new(Connection { route, links, ends, accepted, from: OnceCell::new_with(from) });
+    if connection.links.has_cut_at(connection.route.to) {
+        let sender = async || match connection.owner().await {
+            None => named_sender(&client, name).await,
+            owner => owner,
+        };
+        connection.from.get_or_init(sender).await;
+    }
     // A handshake needs both directions.
     connection.open(|from, to| [(from, to), (to, from)]).await?;
     let server = connection.dial().await?;
@@ -295,18 +308,11 @@ async fn pass(
     }
 }
 
-/// The server that the handshake of ZooKeeper's election names, if one has arrived. Servers often close these connections at once,
-/// and then their sockets have no owner.
-async fn election_sender(client: &net::TcpStream) -> Option<i32> {
-    let mut said = [0; 16];
+/// The node that the first bytes name, if they have arrived.
+async fn named_sender(client: &net::TcpStream, name: SenderName) -> Option<i32> {
+    let mut said = [0; 64];
     let count = timeout(PAUSE, client.as_real()?.peek(&mut said)).await.ok()?.ok()?;
-    let mut longs = said[..count].as_chunks::<8>().0.iter().map(|long| i64::from_be_bytes(*long));
-    // Since 3.5 a negative version comes before the id.
-    let id = match longs.next()? {
-        -65536 | -65535 => longs.next()?,
-        id => id,
-    };
-    u8::try_from(id).ok().map(i32::from)
+    name(&said[..count])
 }
 
 /// Identifies the connecting node from the header of its first request, and also returns the bytes read. The
@@ -509,28 +515,6 @@ mod tests {
             is_echoed(&mut client, b"one").await?;
             links.heal(|_| true);
             talks().await;
-            Ok(())
-        });
-    }
-
-    #[test]
-    fn closed_election_connection_is_held_by_the_id_in_its_handshake() {
-        run(async {
-            let (node, links) = (TcpListener::bind(loopback(0)).await?, Links::default());
-            let address = proxy(Sender::Owner(Owners::default()), node.local_addr()?, &links).await?;
-            for version in [&[][..], &[-65536], &[-65535]] {
-                let handshake = |id: i64| -> Vec<u8> {
-                    version.iter().chain([&id]).flat_map(|long| long.to_be_bytes()).collect()
-                };
-                links.cut([(1, 2)]);
-                for id in [1, 3] {
-                    TcpStream::connect(address).await?.write_all(&handshake(id)).await?;
-                }
-                hears(&mut node.accept().await?.0, &handshake(3)).await?;
-                assert!(timeout(SILENCE, node.accept()).await.is_err(), "node 1 is heard over a cut link");
-                links.heal(|_| true);
-                hears(&mut node.accept().await?.0, &handshake(1)).await?;
-            }
             Ok(())
         });
     }

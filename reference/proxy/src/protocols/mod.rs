@@ -15,6 +15,7 @@ use highwater_supervisor::proxy::Direction;
 
 use crate::message::Message;
 pub(crate) use topics::Topics;
+pub(crate) use zab::election_dialler;
 
 /// What the next bytes in one direction are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

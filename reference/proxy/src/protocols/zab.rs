@@ -30,6 +30,15 @@ pub(super) fn begins_election(bytes: &[u8]) -> Option<bool> {
     Some(HANDSHAKES.contains(&first) || (0..=255).contains(&first))
 }
 
+/// The server that an election handshake names. Servers often close these connections at once, and then nothing else tells.
+pub(crate) fn election_dialler(bytes: &[u8]) -> Option<i32> {
+    handshake_id(bytes).filter(|_| begins_election(bytes) == Some(true))?.try_into().ok()
+}
+
+fn handshake_id(bytes: &[u8]) -> Option<i64> {
+    long_at(bytes, 0).filter(|id| *id >= 0).or_else(|| long_at(bytes, 8))
+}
+
 /// Whether a connection begins with FOLLOWERINFO or OBSERVERINFO. `None` if more bytes are needed.
 pub(super) fn begins_quorum(bytes: &[u8]) -> Option<bool> {
     let is_info = matches!(int_at(bytes, 0)?, packet::FOLLOWER_INFO | packet::OBSERVER_INFO)
@@ -46,11 +55,11 @@ pub(super) struct Election {
 
 impl Election {
     fn handshake(&mut self, bytes: &[u8]) -> Option<Next> {
-        let (id, length) = match long_at(bytes, 0)? {
-            id @ 0.. => (id, Some(8)),
-            _ => (long_at(bytes, 8)?, usize::try_from(int_at(bytes, 16)?).ok().map(|address| 20 + address)),
+        let length = match long_at(bytes, 0)? {
+            0.. => Some(8),
+            _ => usize::try_from(int_at(bytes, 16)?).ok().map(|address| 20 + address),
         };
-        self.dialler = Some(id);
+        self.dialler = handshake_id(bytes);
         Some(length.map_or(Next::Malformed, Next::Bytes))
     }
 }
