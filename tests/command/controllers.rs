@@ -7,7 +7,8 @@ use crate::support::{contains, ends, scratch, utf8};
 const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
 const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
 
-/// n3 helps to commit a record, restarts, and is asked for its vote by a node that lacks it.
+/// n3 helps to commit a record, restarts, and is asked for its vote by a node that lacks it. That node must know the
+/// leader's epoch, so that it campaigns in a later one.
 const RESTARTED_VOTER: &str = "title: A voter keeps what it has fetched
 quorum: n1 n2 n3
 pre-vote: off
@@ -15,7 +16,7 @@ judge: invariants
 
 expire n1; bring vote n1 -> n3; bring vote-answer n3 -> n1; bring announcement n1 -> n3
 bring position n3 -> n1; bring records n1 -> n3; bring position n3 -> n1
-kill n3; start n3
+bring announcement n1 -> n2; kill n3; start n3
 expire n2; bring vote n2 -> n3; bring vote-answer n3 -> n2
 ";
 

@@ -2,6 +2,7 @@
 //!
 //! Only leaders show their logs, so the invariants are checked on the leaders alone. The target checks the messages.
 
+mod attempts;
 mod order;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use super::{
 use crate::scenario::{Judge, Member, MessageSelector, NodeRef, Role, Scenario, ScenarioKind, Step};
 use crate::targets::controllers::{Controllers, needs_adapter};
 use crate::targets::{Builder, Capability, Envelope, Fault, Lifecycle, NodeView, System};
+use attempts::Missed;
 
 const SETTINGS: [(&str, &str); 6] = [
     // A candidate has time for its votes, and a leader outlasts another node's wait for an election.
@@ -57,12 +59,14 @@ pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) ->
         config,
         ..Scenario::default()
     };
-    let mut player = match open(&cluster, builder, seed) {
-        Ok(system) => Player::new(system, scenario),
-        Err(verdict) => return Played::new(verdict, Vec::new()),
-    };
-    let verdict = player.play(scenario).err().unwrap_or(Verdict::Pass);
-    Played::new(verdict, player.scenes)
+    attempts::confirmed(|| {
+        let mut player = match open(&cluster, builder, seed) {
+            Ok(system) => Player::new(system, scenario),
+            Err(verdict) => return (Played::new(verdict, Vec::new()), None),
+        };
+        let verdict = player.play(scenario).err().unwrap_or(Verdict::Pass);
+        (Played::new(verdict, player.scenes), player.missed)
+    })
 }
 
 struct Player {
@@ -73,6 +77,7 @@ struct Player {
     pre_vote: bool,
     /// The steps that were taken before their turn, by place, each with the reason if it was skipped.
     early: BTreeMap<usize, Option<String>>,
+    missed: Option<Missed>,
     down: Vec<Member>,
     views: Views,
     history: History,
@@ -89,6 +94,7 @@ impl Player {
             steps: scenario.steps.iter().map(|line| line.step.clone()).collect(),
             pre_vote: scenario.pre_vote == Some(true),
             early: BTreeMap::new(),
+            missed: None,
             down: Vec::new(),
             views: Views::new(),
             history: History::default(),
@@ -137,6 +143,11 @@ impl Player {
     /// Returns the reason if the step was skipped.
     fn take_or_skip(&mut self, place: usize) -> Result<Option<String>, End> {
         let skipped = self.take(place).err().map(End::reason_to_skip).transpose()?;
+        if let Some(why) = skipped.as_ref().filter(|why| **why != needs_adapter().to_string()) {
+            let text = format!("{} ({why})", self.steps[place]);
+            let may_be_refusal = !order::is_prompt_vote_response(&self.steps[..=place]);
+            self.missed.get_or_insert(Missed { place, text, may_be_refusal });
+        }
         self.look()?;
         Ok(skipped)
     }

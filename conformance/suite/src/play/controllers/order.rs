@@ -15,6 +15,15 @@ pub(super) fn delivered(step: &Step) -> Option<MessageSelector> {
     }
 }
 
+/// Whether the last step delivers the response to the vote request of the step before it. A voter always responds.
+pub(super) fn is_prompt_vote_response(steps: &[Step]) -> bool {
+    let [.., request, response] = steps else { return false };
+    delivered(request).zip(delivered(response)).is_some_and(|(request, response)| {
+        (request.kind, response.kind) == (Kind::Vote, Kind::VoteAnswer)
+            && (request.from, request.to) == (response.to, response.from)
+    })
+}
+
 /// The nodes whose timers expire in the first steps, without repeats.
 pub(super) fn expiring(steps: &[Step]) -> Vec<Member> {
     let mut nodes = Vec::new();
