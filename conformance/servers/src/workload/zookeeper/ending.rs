@@ -244,6 +244,7 @@ impl ZooKeeper {
             let synced = self.sync_behind_backlog(nemesis).await?;
             self.context.statuses.record_sequence("sync-behind-backlog", synced.err());
             self.commit_bursts(nemesis).await?;
+            self.notify_idle_watchers(nemesis).await?;
         }
 
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.

@@ -8,6 +8,7 @@ mod clients;
 mod codec;
 mod connection;
 mod ending;
+mod idle_watchers;
 mod limits;
 mod peers;
 mod quorums;
