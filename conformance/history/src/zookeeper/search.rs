@@ -6,7 +6,8 @@
 //! An operation with an unknown outcome is pending for ever, and thousands of them would make that slow. So they wait in a pool, where
 //! equal ones are only counted. At first the search uses as few of them as it can. Where it is stuck, it goes back further and further,
 //! and uses more: at once as many as a jump in the version needs. That finds a linearization quickly, but proves nothing if it fails.
-//! The proof is a full search of the last operations, from any state and with the whole pool.
+//! The proof is a full search of the last operations, from any state and with the whole pool. With a large pool it can use up
+//! all steps, so the two searches take turns.
 
 use std::collections::VecDeque;
 
@@ -16,6 +17,9 @@ use crate::operation::Time;
 
 /// The number of calls and returns between two points that the search can go back to.
 const STRIDE: usize = 32;
+
+/// The steps that a proof may take in its first turn. Each later turn has four times as many.
+const PROOF_STEPS: u64 = 100_000;
 
 /// A larger set of operations that cannot be linearized is not reduced further.
 const REDUCED_MAX: usize = 100;
@@ -363,7 +367,12 @@ impl<'a> Search<'a> {
         self.now = self.points[point].clone();
         self.spent.drain(self.now.spent..).for_each(|class| self.classes[class].spent -= 1);
         for event in point * STRIDE..=through {
-            if !self.pass(event, bounds, work)? {
+            if self.pass(event, bounds, work)? {
+                continue;
+            }
+            // An earlier jump in the version may be greater than the one that the search is stuck at.
+            let missing = self.missing_writes();
+            if missing == 0 || !self.pass(event, Bounds { depth: bounds.depth + missing, ..bounds }, work)? {
                 return Ok(false);
             }
         }
@@ -391,11 +400,11 @@ fn is_refuted(
     Ok(false)
 }
 
-/// Tries to refute `last` and the `size` operations that began before it.
+/// Tries to refute `last` and the `size` operations that began before it, in at most `turn` steps.
 fn refute(
     problem @ (operations, _): (&[Operation], bool),
     last: usize,
-    size: usize,
+    (size, turn): (usize, u64),
     work: &mut u64,
 ) -> Result<Option<Vec<usize>>, Exhausted> {
     let from = operations[last.saturating_sub(size)].start;
@@ -404,7 +413,11 @@ fn refute(
     let matters =
         |one: &Operation| one.start >= from || !one.is_read() && one.end.is_none_or(|end| end >= from);
     let mut kept: Vec<usize> = (0..begun).filter(|at| matters(&operations[*at])).collect();
-    if !is_refuted(problem, &kept, (from, last), work)? {
+    let mut left = turn.min(*work);
+    *work -= left;
+    let is_proved = is_refuted(problem, &kept, (from, last), &mut left);
+    *work += left;
+    if !is_proved? {
         return Ok(None);
     }
     let reads: Vec<usize> =
@@ -440,10 +453,12 @@ pub(super) fn check(
                 break;
             }
             while round > 0 && size <= 1 << (2 * round) && size / 2 <= last {
-                if let Some(kept) = refute((operations, may_expire), last, size, work)? {
-                    return Ok(Verdict::Violated(kept));
+                let turn = PROOF_STEPS.saturating_mul(1 << (2 * (round - 1)));
+                match refute((operations, may_expire), last, (size, turn), work) {
+                    Ok(Some(kept)) => return Ok(Verdict::Violated(kept)),
+                    Ok(None) => size *= 2,
+                    Err(Exhausted) => break,
                 }
-                size *= 2;
             }
         }
         if size > 0 {

@@ -139,6 +139,43 @@ fn long_run_of_writes_without_responses_is_searched() {
     assert_ne!(verdict(121), (true, true));
 }
 
+/// Bursts of writes without responses, of which some take effect. After a burst a write shows the version, or a read the data too.
+fn bursts(rng: &mut Rng) -> String {
+    let mut lines = "a 1 1 2 ok create path=/a data=v0 stat.version=0\n".to_owned();
+    let (mut time, mut version, mut data) = (0, 0, 0);
+    for _ in 0..60 {
+        let (length, is_lost) = (rng.choice([0, 2, 5, 20]).unwrap(), rng.u8(..3) == 0);
+        for _ in 0..length {
+            time += 10;
+            let expected = if rng.u8(..8) == 0 { format!("version={version}") } else { String::new() };
+            lines += &format!("w{time} 1 {time} {time} unknown set-data path=/a data=v{time} {expected}\n");
+            if !is_lost {
+                (version, data) = (version + 1, time);
+            }
+        }
+        time += 10;
+        let (synced, asked, end) = (time + 1, time + 2, time + 3);
+        if rng.bool() {
+            (version, data) = (version + 1, time);
+            lines += &format!("a 1 {time} {end} ok set-data path=/a data=v{data} stat.version={version}\n");
+        } else {
+            lines += &format!("a 1 {time} {synced} ok sync\n");
+            lines += &format!("a 1 {asked} {end} ok get-data path=/a data=v{data} stat.version={version}\n");
+        }
+    }
+    lines
+}
+
+#[test]
+fn bursts_of_writes_without_responses_are_linearized() {
+    for seed in 0..3 {
+        let history = super::history(&bursts(&mut Rng::with_seed(seed)), '-');
+        let index = Index::of(operations(&history));
+        let registers = Registers::of(&index, &Zxids::of(&index));
+        assert!(registers.checked().is_ok() && registers.unverified.is_empty(), "seed {seed}: {registers:?}");
+    }
+}
+
 /// Writes each history on one line with the search's verdict, for `tests/porcupine`.
 #[test]
 #[ignore = "needs Go: .ci/porcupine"]
