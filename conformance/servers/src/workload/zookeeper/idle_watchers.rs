@@ -33,7 +33,7 @@ impl Watchers {
     async fn await_events(&mut self, path: &str, change: &str) -> Result<(), String> {
         let deadline = Instant::now() + SILENCE;
         for (node, session) in &mut self.0 {
-            while session.watches.data.contains(path) {
+            while session.watches.data.contains(path) || session.watches.exist.contains(path) {
                 if Instant::now() >= deadline {
                     return Err(format!("n{node} sent no event for {change}"));
                 }
@@ -43,11 +43,13 @@ impl Watchers {
         Ok(())
     }
 
-    /// The owner changes an ephemeral znode through this server, and then ends its session.
+    /// The owner creates and changes an ephemeral znode through this server, and then ends its session.
     async fn follow(&mut self, owner: &mut Session, node: Node, it: &mut Requests) -> Result<(), String> {
         let name = format!("members/owner-{}", it.rng.u32(..));
         let path = it.path(&name);
+        self.watch(&path).await?;
         owner.call_on(node, vec![Op::Create(Call { ephemeral: true, ..it.creation(path.clone()) })]).await?;
+        self.await_events(&path, &format!("the creation of {path} on n{node}")).await?;
         self.watch(&path).await?;
         owner.call_on(node, vec![Op::SetData(it.write(path.clone()))]).await?;
         self.await_events(&path, &format!("a setData of {path} on n{node}")).await?;
