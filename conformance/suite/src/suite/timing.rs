@@ -23,7 +23,7 @@ const SHARE_MIN: u128 = 33;
 const SAMPLE: Duration = Duration::from_millis(200);
 
 /// How a verdict that the machine's slowness prevented begins.
-const SLOW: &str = "the machine was too slow";
+pub(crate) const SLOW: &str = "the machine was too slow";
 
 /// Whether the target plays this scenario in real time.
 pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
@@ -32,7 +32,7 @@ pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario
 }
 
 /// Whether playing again on a calmer machine may give a verdict.
-pub(super) fn was_too_slow(verdict: &Verdict) -> bool {
+pub(crate) fn was_too_slow(verdict: &Verdict) -> bool {
     matches!(verdict, Verdict::Inconclusive { because } if because.starts_with(SLOW))
 }
 

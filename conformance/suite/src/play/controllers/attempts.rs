@@ -3,6 +3,7 @@
 //! A correct controller refuses a step in every attempt. A slow one misses steps by chance, and then a pass says nothing.
 
 use crate::play::{Played, Verdict};
+use crate::suite::timing::SLOW;
 
 const ATTEMPTS_MAX: usize = 5;
 
@@ -29,7 +30,7 @@ pub(super) fn confirmed(mut attempt: impl FnMut() -> (Played, Option<Missed>)) -
         earlier.push(missed.place);
         if earlier.len() == ATTEMPTS_MAX {
             let because = format!(
-                "the controllers timed out before a step in each of {ATTEMPTS_MAX} attempts, at last before {}; try a calmer machine",
+                "{SLOW}: the controllers timed out before a step in each of {ATTEMPTS_MAX} attempts, at last before {}",
                 missed.text
             );
             played.verdict = Verdict::Inconclusive { because };
@@ -41,6 +42,7 @@ pub(super) fn confirmed(mut attempt: impl FnMut() -> (Played, Option<Missed>)) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::suite::timing::was_too_slow;
 
     /// The verdict after attempts that pass and miss these steps. All of them must be made.
     fn after(attempts: &[Option<usize>], may_be_refusal: bool) -> Verdict {
@@ -63,7 +65,7 @@ mod tests {
 
     #[test]
     fn steps_that_are_missed_by_chance_give_no_verdict() {
-        assert!(matches!(after(&[1, 2, 3, 4, 5].map(Some), true), Verdict::Inconclusive { .. }));
-        assert!(matches!(after(&[Some(2); ATTEMPTS_MAX], false), Verdict::Inconclusive { .. }));
+        assert!(was_too_slow(&after(&[1, 2, 3, 4, 5].map(Some), true)));
+        assert!(was_too_slow(&after(&[Some(2); ATTEMPTS_MAX], false)));
     }
 }

@@ -142,8 +142,10 @@ impl Player {
 
     /// Returns the reason if the step was skipped.
     fn take_or_skip(&mut self, place: usize) -> Result<Option<String>, End> {
-        let skipped = self.take(place).err().map(End::reason_to_skip).transpose()?;
-        if let Some(why) = skipped.as_ref().filter(|why| **why != needs_adapter().to_string()) {
+        let end = self.take(place).err();
+        let is_possible = !matches!(end, Some(End::Fault(Fault::Unsupported(_))));
+        let skipped = end.map(End::reason_to_skip).transpose()?;
+        if let Some(why) = skipped.as_ref().filter(|_| is_possible) {
             let text = format!("{} ({why})", self.steps[place]);
             let may_be_refusal = !order::is_prompt_vote_response(&self.steps[..=place]);
             self.missed.get_or_insert(Missed { place, text, may_be_refusal });
