@@ -75,19 +75,19 @@ async fn end(session: SessionInfo) {
 
 #[tokio::test]
 #[ignore = "needs a ZooKeeper: .ci/zookeeper-cases"]
-async fn session_that_the_service_ends_takes_the_leadership_with_it() {
+async fn leader_whose_session_ends_meanwhile_gives_way_to_the_next() {
     let election = election("session");
     let (_reserved, address, task, client) = through_relay().await;
     let mut first = election.offer_on(&client).await.expect("an offer");
     let mut second = election.offer().await.expect("an offer");
     let leadership = in_time(first.lead()).await.expect("it leads");
-    // Otherwise its owner could take the session back each time.
+    // A server closes the connection of a session that it ends, so a leadership always ends in doubt first.
     task.abort();
+    assert_eq!(in_time(leadership.ended()).await, Ended::Doubt);
+    drop(leadership);
+    assert!(waits(&mut second).await);
     in_time(end(client.session().clone())).await;
     let task = tokio::spawn(relay(TcpListener::bind(address).await.expect("the same port")));
-    in_time(leadership.ended()).await;
-    assert!(!leadership.holds());
-    drop(leadership);
     assert_eq!(in_time(first.lead()).await.err(), Some(Error::SessionOver));
     assert!(in_time(second.lead()).await.expect("the next leads").holds());
     task.abort();
