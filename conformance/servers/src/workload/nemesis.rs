@@ -470,8 +470,8 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         let mut throttle = None;
         loop {
             self.watch().map_err(|stop| match stop {
-                // Kafka exits if it cannot register within a minute.
-                Stop::Violated(_, why) if throttle.is_some() && deadline.was_slow() => {
+                // Kafka exits if it cannot register within a minute. No delay explains a crash.
+                Stop::Violated(_, why) if throttle.is_some() && deadline.was_slow() && !is_crash(&why) => {
                     Stop::Inconclusive(format!("the machine was overloaded, and {why}"))
                 }
                 stop => stop,
@@ -497,6 +497,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             }
         }
     }
+}
+
+/// Whether a signal ended the node, such as that of an abort.
+fn is_crash(report: &str) -> bool {
+    report.lines().next().is_some_and(|line| line.contains("exited unexpectedly (signal"))
 }
 
 fn member(node: Node) -> Member {
