@@ -28,7 +28,7 @@ const WAITS_IN_VAIN: usize = 2;
 pub(super) const ATTEMPTS_MAX: usize = 6;
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
-const PASSED_LATER: &str = "passed at the next attempt: ";
+pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
 const SHOWN_MAX: usize = 3;
 
 pub(super) type Body<S> = for<'a> fn(&'a mut S) -> Pin<Box<dyn Future<Output = Step> + Send + 'a>>;

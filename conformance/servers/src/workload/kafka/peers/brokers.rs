@@ -25,7 +25,7 @@ use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::Client;
 use crate::workload::kafka::scripts::{PREFERRED, REPLICAS, Request, UNCLEAN};
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
-use crate::workload::scripts::{ATTEMPTS_MAX, End, Step, is_violation, same, sorted};
+use crate::workload::scripts::{ATTEMPTS_MAX, End, PASSED_LATER, Step, is_violation, same, sorted};
 use crate::workload::{Completed, Nemesis, Stop};
 
 const FIRST_ID: i32 = 9_000;
@@ -93,7 +93,12 @@ pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> R
         let (step, found) = match end {
             Err(End::Wrong { step, found }) => (step, found),
             Err(End::Unsupported(why)) => return Ok(Err(why.into())),
-            _ => return Ok(Ok(())),
+            _ => {
+                if !last.is_empty() {
+                    statuses.note(format!("{PASSED_LATER}{last}"));
+                }
+                return Ok(Ok(()));
+            }
         };
         last = format!("played brokers: {step}: {found}");
         if is_disturbed || Cluster::find(client, nemesis).await?.epoch != epoch {
@@ -171,13 +176,15 @@ impl Brokers<'_> {
 
     async fn refuse_registrations(&mut self) -> Step {
         let valid = self.cluster.registration(self.ids[0]);
-        let (own, invalid) = (valid.log_dirs[0], ErrorCode::INVALID_REGISTRATION);
+        // A directory that an earlier attempt has registered would be refused for that reason.
+        let [own, other] = [self.ids[0], self.ids[1]].map(played_uuid);
+        let invalid = ErrorCode::INVALID_REGISTRATION;
         let foreign = BrokerRegistrationRequest { cluster_id: "other".into(), ..valid.clone() };
         self.register("another cluster", foreign, ErrorCode::INCONSISTENT_CLUSTER_ID).await?;
         for (step, log_dirs) in [
             ("no directory", vec![]),
             ("a reserved directory", vec![own, Uuid(1)]),
-            ("a directory twice", vec![own, played_uuid(0), own]),
+            ("a directory twice", vec![own, other, own]),
         ] {
             self.register(step, BrokerRegistrationRequest { log_dirs, ..valid.clone() }, invalid).await?;
         }
