@@ -276,15 +276,19 @@ impl Client {
     /// Sends a request that must get this error, or [`OK`]. A multi gets the results of its operations.
     pub(super) async fn gets(&mut self, step: &str, request: Request, expected: &str) -> Step {
         let op = request.op();
+        same(&format!("{op} for {step}"), self.results(step, request).await?.as_str(), expected)
+    }
+
+    /// What [`Self::gets`] compares.
+    pub(super) async fn results(&mut self, step: &str, request: Request) -> Step<String> {
         let result = |one: &OpResult| error_name(if let OpResult::Error(code) = one { *code } else { 0 });
-        let found = match self.ask(step, request).await? {
+        Ok(match self.ask(step, request).await? {
             Ok(Response::Multi(multi) | Response::MultiRead(multi)) => {
                 multi.results.iter().map(result).collect::<Vec<_>>().join(" ")
             }
             Ok(_) => OK.to_owned(),
             Err(error) => error,
-        };
-        same(&format!("{op} for {step}"), found.as_str(), expected)
+        })
     }
 
     pub(super) async fn is_closed(&mut self) -> Step<bool> {

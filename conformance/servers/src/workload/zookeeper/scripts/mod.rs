@@ -45,7 +45,7 @@ impl Scripted for ZooKeeper {
         ZNODES => words::{monitored_counts};
         ZNODES => sweeps::{due_together};
         ZNODES => refusals::{odd_requests};
-        ZNODES => pipelines::{refilled_container};
+        ZNODES => pipelines::{refilled_container, doomed_container};
         ZNODES => snapshots::{fuzzy_snapshot};
         ZNODES => model::{random_pipelines};
         ACLS => acls::{invalid_acls, permissions, identities, addresses, denials, shared_acls};
@@ -59,7 +59,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => pipelines::{busy_follower};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
-        SESSIONS => words::{listed_sessions};
+        SESSIONS => words::{listed_sessions, counted_packets};
         SESSIONS => words::{reported_settings};
         SESSIONS => stability::{steady_servers};
     };

@@ -132,6 +132,32 @@ pub(super) async fn refilled_container(s: &mut Script) -> Step {
     same("whether a container's new child exists", client.stat(&next).await?.is_some(), is_created)
 }
 
+/// Multis use a container while its deletion is uncommitted. Each takes effect wholly or not at all.
+pub(super) async fn doomed_container(s: &mut Script) -> Step {
+    if !s.has_ttl {
+        return Err(End::NotDrawn("extendedTypesEnabled"));
+    }
+    s.attempt.await_stage(Stage::NodeLost).await?;
+    let mut client = s.begin().await?;
+    let [container, child] = ["a", "a/child"].map(|name| s.path(name));
+    client.gets("a container", multi([create_as(&container, Container), create(&child)]), "Ok Ok").await?;
+    let _rule = s.attempt.add_rule(&format!("delay 400ms all PROPOSAL path={container}"))?;
+    client.ok("a container's last child", delete(&child)).await?;
+    for version in 0.. {
+        sleep_ms(100).await;
+        let results =
+            client.results("a container", multi([create(&child), delete(&child), set(&s.root)])).await?;
+        if results != "Ok Ok Ok" {
+            let failed = "NoNode RuntimeInconsistency RuntimeInconsistency";
+            same("a multi in a container that is being deleted", results.as_str(), failed)?;
+            let found = client.stat(&s.root).await?.map(|it| it.version);
+            same("the version after a multi that failed", found, Some(version))?;
+            break;
+        }
+    }
+    same("a container whose child was refused", client.stat(&container).await?, None)
+}
+
 /// Each of two syncs that wait at a slow learner covers the writes before it.
 pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
     s.begin().await?;

@@ -1,11 +1,13 @@
 //! Scripts about what the four-letter words report, where that is exact in ZooKeeper.
 
+use std::collections::BTreeMap;
+
 use highwater_conformance_history::operation::Node;
 use highwater_jute::connect::ConnectRequest;
 use highwater_jute::request::{SetDataRequest, watcher};
 use highwater_jute::{CreateMode, Request};
 
-use super::client::{Client, Script, create, create_as, delete, exists, multi, new_session, watching};
+use super::client::{Client, Script, create, create_as, delete, exists, multi, new_session, set, watching};
 use super::watches::{PERSISTENT, RECURSIVE, add, of_kind};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 use crate::workload::zookeeper::connection::{Report, ask_word};
@@ -89,6 +91,39 @@ impl Script {
             before.iter_mut().zip(expected).for_each(|(count, change)| *count += change);
         }
         Ok(None)
+    }
+
+    /// The fields of a session's connection in `cons`, and the packets that `srvr` counts for all connections.
+    async fn traffic(&mut self, client: &Client) -> Step<BTreeMap<String, String>> {
+        let (node, id) = (client.node(), format!(",sid={:#x},", client.session.session_id));
+        let (connections, server) = (self.word(node, "cons").await?, self.word(node, "srvr").await?);
+        let line = connections.lines().find(|line| line.contains(&id)).unwrap_or_default();
+        let fields = line.split(['(', ',', ')']).filter_map(|field| field.split_once('='));
+        let totals = server.lines().filter_map(|line| line.split_once(": "));
+        Ok(fields.chain(totals).map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+    }
+
+    /// Sends a few requests. Returns the first field that counts them wrongly, and its value.
+    async fn miscounted_packets(&mut self, client: &mut Client) -> Step<Option<String>> {
+        let before = self.traffic(client).await?;
+        for request in [exists(&self.root), exists("/"), set(&self.root)] {
+            client.ok("a request that is counted", request).await?;
+        }
+        let after = self.traffic(client).await?;
+        let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
+        for (key, most) in [("recved", 3), ("sent", 3), ("Received", i64::MAX), ("Sent", i64::MAX)] {
+            let growth =
+                count(&after, key).zip(count(&before, key)).map(|(now, then)| now.saturating_sub(then));
+            if let Some(growth) = growth.filter(|growth| !(3..=most).contains(growth)) {
+                return Ok(Some(format!("{key} grows by {growth} with 3 requests")));
+            }
+        }
+        let (xid, zxid) = (format!("{:#x}", client.xid), format!("{:#x}", client.zxid));
+        let last = [("queued", "0"), ("lop", "SETD"), ("lcxid", &xid), ("lzxid", &zxid)];
+        Ok(last.into_iter().find_map(|(key, expected)| {
+            let found = after.get(key).filter(|found| *found != expected)?;
+            Some(format!("{key} is {found} instead of {expected}"))
+        }))
     }
 
     /// How far `srvr`'s zxid, its node count and that of `mntr` are from what a client reads.
@@ -175,6 +210,16 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
         );
         client.ok("a session", Request::CloseSession(())).await?;
         eventually!(s, "a closed session in wchc, wchp, dump and cons", listed(s).await?, Default::default());
+    }
+    Ok(())
+}
+
+/// Each server counts a connection's packets, and knows its last request. A field that it lacks is not compared.
+pub(super) async fn counted_packets(s: &mut Script) -> Step {
+    s.begin().await?;
+    for node in s.context.nodes() {
+        let mut client = s.open(Some(node)).await?;
+        eventually!(s, "a wrong field in cons or srvr", s.miscounted_packets(&mut client).await?, None);
     }
     Ok(())
 }
