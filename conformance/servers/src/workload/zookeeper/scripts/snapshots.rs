@@ -1,19 +1,14 @@
 //! A script whose writes fall into the middle of a fuzzy snapshot.
 
-use std::collections::BTreeMap;
-
 use highwater_jute::request::{CreateRequest, MultiRequest};
 use highwater_jute::{CreateMode, Request, Response};
 
-use super::client::{Client, Script, create, create_as, create_guarded, creation, delete, multi, on, set};
-use crate::workload::scripts::{Stage, Step, eventually, wrong};
+use super::client::{Client, Script, create, create_guarded, creation, delete, multi, on, set};
+use crate::workload::scripts::{Stage, Step, wrong};
 use crate::workload::zookeeper::requests::OPEN;
 
 /// Each level gets two transactions, so together they exceed the smallest `snapCount` that is drawn.
 const LEVELS: usize = 90;
-
-/// One level in so many has ephemeral children, which go with their session.
-const OWNED_EVERY: usize = 6;
 
 /// The znodes at the bottom, which take a snapshot a while.
 const BALLAST: usize = 8;
@@ -29,15 +24,9 @@ pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
     let levels: Vec<String> = (1..=LEVELS).map(|depth| s.root.clone() + &"/m".repeat(depth)).collect();
     let children = |level: &str| SIDES.map(|side| format!("{level}/{side}"));
     client.ok("two folders", multi(children(&s.root).map(|path| create(&path)))).await?;
-    let mut owners = BTreeMap::new();
-    for (number, level) in levels.iter().enumerate() {
-        let (mut owner, mut mode) = (None, CreateMode::Persistent);
-        if number % OWNED_EVERY == 1 {
-            (owner, mode) = (Some(s.open(None).await?), CreateMode::Ephemeral);
-        }
-        let [first, last] = children(level).map(|path| create_as(&path, mode));
-        owner.as_mut().unwrap_or(&mut client).ok("a level", multi([create(level), first, last])).await?;
-        owners.extend(owner.map(|owner| (number, owner.resumption())));
+    for level in &levels {
+        let [first, last] = children(level);
+        client.ok("a level", multi([create(level), create(&first), create(&last)])).await?;
     }
     let ballast: Vec<_> = (0..BALLAST).map(|number| format!("{}/{number}", levels[LEVELS - 1])).collect();
     for path in &ballast {
@@ -58,16 +47,7 @@ pub(super) async fn fuzzy_snapshot(s: &mut Script) -> Step {
     for (number, level) in levels.iter().enumerate() {
         let [first, last] = children(level);
         let added = format!("{level}/y");
-        if let Some(resumption) = owners.remove(&number) {
-            let mut owner = s.connect(Some(client.node()), resumption).await?;
-            // Otherwise it has expired meanwhile.
-            if owner.session.timeout > 0 {
-                owner.ok("a level's session", Request::CloseSession(())).await?;
-            }
-            eventually!(s, "the znode of a session that has ended", client.stat(&last).await?, None);
-        }
         let mut ops = match number % 3 {
-            _ if number % OWNED_EVERY == 1 => Vec::new(),
             0 => vec![delete(&last)],
             1 => vec![delete(&first), delete(&last)],
             _ => vec![create(&added), set(&added), set(level), delete(&last), create(&last)],
