@@ -246,7 +246,16 @@ impl Changes<'_, '_> {
                 };
                 served.push(connection);
             }
+            // Clients must not crowd the other nodes out of the quorum.
+            let has_controller = limit == IN_TOTAL && kafka.shared.context.controllers.contains_key(&node);
+            let peer = match has_controller {
+                true => kafka.client("crowd").peer().connect(node).await.map(|it| it.close()),
+                false => Ok(()),
+            };
             served.iter().for_each(|connection| connection.close());
+            peer.map_err(|failure| {
+                format!("with a full client listener, its controller's fails: {failure}")
+            })?;
             let count = served.len();
             room.contains(&count).then_some(()).ok_or_else(|| format!("it serves {count} more, not {room:?}"))
         };

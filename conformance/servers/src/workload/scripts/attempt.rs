@@ -215,8 +215,13 @@ impl Attempt {
         self.lost.get().copied().ok_or(End::NotDrawn("three voters that can be killed"))
     }
 
-    pub(in crate::workload) fn roles(&self) -> Step<Roles> {
+    /// From now on an unplanned election excuses a failure.
+    pub(in crate::workload) fn rely_on_leader(&self) {
         lock(&self.progress).has_roles = true;
+    }
+
+    pub(in crate::workload) fn roles(&self) -> Step<Roles> {
+        self.rely_on_leader();
         self.roles.ok_or(End::NotDrawn("three voters"))
     }
 

@@ -123,12 +123,20 @@ pub(super) async fn retention(s: &mut Script) -> Step {
     s.append(s.produce_one("k"), 12).await
 }
 
-/// An idle log that never rolled expires too, by time and by size, and each time goes on at its end.
+/// An idle log that never rolled expires too, by time and by size, and each time goes on at its end. Each replica frees the space.
 pub(super) async fn sole_segment(s: &mut Script) -> Step {
     s.create_segmented(&[("retention.ms", HOUR)]).await?;
     for offset in 0..2 {
         s.append(s.produce(batch_of("k", &[now() - 9 * HOUR_MS])), offset).await?;
         eventually!(s, "the start of a log whose only segment is old", s.offset(EARLIEST).await?, offset + 1);
+    }
+    for node in s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default() {
+        eventually!(
+            s,
+            "the size and lag of a log that has expired",
+            s.stored(node).await?,
+            vec![(0, 0, false)]
+        );
     }
     s.append(s.produce_one("k"), 2).await?;
     s.ok("retention.bytes", s.alter(SET, "retention.bytes", "0")).await?;
@@ -184,6 +192,21 @@ pub(super) async fn compaction_lag(s: &mut Script) -> Step {
     }
     s.ok("both policies", s.alter(SET, "cleanup.policy", "compact,delete")).await?;
     s.await_start("the log start under both policies", 4).await
+}
+
+/// Without a least lag, even records from the future are compacted. Full segments are not joined, so they still expire one by one.
+pub(super) async fn compacted_segments(s: &mut Script) -> Step {
+    let config = [COMPACT[0], COMPACT[1], ("retention.ms", HOUR), ("message.timestamp.after.max.ms", HOUR)];
+    s.create_segmented(&config).await?;
+    let (old, ahead) = (-2 * HOUR_MS, HOUR_MS / 2);
+    let records =
+        [("a", old), ("b", old), ("c", old), ("d", old), ("e", 0), ("f", 0), ("g", ahead), ("g", ahead)];
+    for (offset, (key, later)) in (0..).zip(records) {
+        s.append(s.produce(batch_of(key, &[now() + later])), offset).await?;
+    }
+    s.await_compaction("a b c d e f g", "a b c d e f g").await?;
+    s.ok("both policies", s.alter(SET, "cleanup.policy", "compact,delete")).await?;
+    s.await_start("the log start after old segments were compacted with young ones", 4).await
 }
 
 /// A leader forgets a producer whose last batch is a day old, unless its transaction is open.

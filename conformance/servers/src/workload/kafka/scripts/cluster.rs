@@ -22,7 +22,7 @@ use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 pub(in crate::workload::kafka) const BROKER: i8 = 4;
 
 /// The type of a controller's endpoint.
-const CONTROLLER: i8 = 2;
+pub(super) const CONTROLLER: i8 = 2;
 
 /// Every node gives the same brokers and addresses in each API, and the size of its own replica.
 pub(super) async fn brokers(s: &mut Script) -> Step {
@@ -75,18 +75,11 @@ pub(super) async fn brokers(s: &mut Script) -> Step {
                 .any(|(id, host, port, _)| (*id, host, *port) == (it.node_id, &it.host, it.port));
             same("whether the coordinator has a broker's address", is_listed, true)?;
 
-            let topics = Some(vec![DescribableLogDirTopic { topic: s.name.clone(), partitions: vec![0] }]);
             let size = batch_of("k", &[0]).len() as i64;
             eventually!(
                 s,
                 "the size and lag of a broker's replica",
-                {
-                    s.node = Some(node);
-                    let all =
-                        s.ok("a partition", DescribeLogDirsRequest { topics: topics.clone() }).await?.results;
-                    let all = all.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
-                    all.map(|it| (it.partition_size, it.offset_lag, it.is_future_key)).collect::<Vec<_>>()
-                },
+                s.stored(node).await?,
                 Vec::from_iter(replicas.contains(&node).then_some((size, 0, false)))
             );
         }
@@ -176,6 +169,15 @@ pub(super) async fn cluster_default(s: &mut Script) -> Step {
 }
 
 impl Script {
+    /// The size and lag of each copy of the partition at this node, and whether it is a future log.
+    pub(super) async fn stored(&mut self, node: Node) -> Step<Vec<(i64, i64, bool)>> {
+        let topics = Some(vec![DescribableLogDirTopic { topic: self.name.clone(), partitions: vec![0] }]);
+        self.node = Some(node);
+        let all = self.ok("a partition", DescribeLogDirsRequest { topics }).await?.results;
+        let all = all.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
+        Ok(all.map(|it| (it.partition_size, it.offset_lag, it.is_future_key)).collect())
+    }
+
     /// Sets or deletes a setting of one broker, or the default of all.
     pub(super) async fn set_on_brokers(
         &mut self,

@@ -389,6 +389,16 @@ pub(super) async fn subscriptions(s: &mut Script) -> Step {
     later.create_partitions(1).await?;
     s.settle(&mut [&mut named, &mut pattern], &[2, 2]).await?;
     later.ok("a subscribed topic", later.delete_topic()).await?;
+    eventually!(
+        s,
+        "whether a deleted topic is described",
+        {
+            let members = s.describe_consumers().await?.members;
+            let all = members.iter().flat_map(|it| [&it.assignment, &it.target_assignment]);
+            all.flat_map(|it| &it.topic_partitions).any(|it| it.topic_id == later.partition.id)
+        },
+        false
+    );
     later.create_partitions(1).await?;
     eventually!(
         s,

@@ -2,13 +2,14 @@
 
 use highwater_conformance_history::kafka::{EARLIEST, MAX_TIMESTAMP};
 use highwater_core::batch::{BatchBuilder, Codec};
-use highwater_wire::messages::FetchRequest;
+use highwater_wire::messages::{FetchRequest, ProduceRequest};
 
 use super::cleanup::{COMPACT, SEGMENTS};
 use super::records::{batch_from, batch_of, compressed, decode};
 use super::script::{HOUR_MS, Script};
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, eventually, same};
+use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same};
 
 /// A record's offset and timestamp.
 pub(super) type Stamped = (i64, i64);
@@ -117,4 +118,27 @@ pub(super) async fn compacted_times(s: &mut Script) -> Step {
         same("the newest record behind an emptied batch", found.unwrap_or(9), 9)?;
     }
     Ok(())
+}
+
+/// A truncation takes a tail out of the time index too. Its records are older than those that replace it.
+pub(super) async fn truncated_times(s: &mut Script) -> Step {
+    let (Roles { isolated, spare, .. }, time) = (s.attempt.roles()?, now());
+    // After a crash, Kafka may miss a record in a lookup by time.
+    if s.client.shared.context.has_crashes {
+        return Err(End::NotDrawn("clean restarts"));
+    }
+    s.create_replicas(&[isolated, spare], &[(MIN_ISR, "1"), ("index.interval.bytes", "1")]).await?;
+    s.append(s.produce(batch_of("k", &[time])), 0).await?;
+    s.await_isr(&[isolated, spare]).await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    s.once(isolated, ProduceRequest { acks: 1, ..s.produce(batch_of("lost", &[time + 1; 3])) }, 300).await?;
+    s.await_takeover().await?;
+    for offset in 1..4 {
+        s.append(s.produce(batch_of("k", &[time + 1 + offset])), offset).await?;
+    }
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.move_to(&[isolated, spare]).await?;
+    same("the first record after a truncated tail", s.offset(time + 2).await?, 1)
 }

@@ -1,6 +1,7 @@
 //! The [scripts](crate::workload::scripts) of Kafka's protocol. Each has a topic, a group and a transactional id to itself.
 
 mod adding_replicas;
+mod admin_requests;
 mod admin_results;
 mod bursts;
 mod cleaner_passes;
@@ -9,6 +10,7 @@ mod cluster;
 mod compacted_logs;
 mod connections;
 mod consumer_groups;
+mod controllers;
 mod credentials;
 mod descriptions;
 mod distant_logs;
@@ -18,6 +20,7 @@ mod features;
 mod fetches;
 mod followers;
 mod frames;
+mod group_assignments;
 mod group_changes;
 mod group_codes;
 mod group_failover;
@@ -55,11 +58,13 @@ mod random_consumers;
 mod records;
 mod reloads;
 mod requests;
+mod response_fields;
 mod reused_names;
 mod revocations;
 mod rewrites;
 mod roles;
 mod script;
+mod segment_bounds;
 mod setting_values;
 mod several;
 mod slow_coordinators;
@@ -116,7 +121,7 @@ impl Scripted for Kafka {
         RECORDS => several::{several_partitions};
         RECORDS => neighbours::{neighbouring_partitions};
         RECORDS => purgatory::{summed_fetch, stable_fetch, partial_timeout};
-        RECORDS => rewrites::{recompression, append_time, topic_codecs, checked_records};
+        RECORDS => rewrites::{recompression, append_time, topic_codecs, checked_records, garbled_neighbour};
         RECORDS => producer_snapshots::{remembered_producers};
         RECORDS => producer_states::{random_producers};
         RECORDS => connections::{pipelining, session_updates};
@@ -125,6 +130,10 @@ impl Scripted for Kafka {
         RECORDS => odd_reads::{odd_reads};
         RECORDS => stale_names::{stale_names};
         RECORDS => indexes::{sparse_indexes};
+        RECORDS => response_fields::{fetch_fields, replica_ids};
+        RECORDS => segment_bounds::{stable_segments};
+        CLEANUP => segment_bounds::{earlier_batches, zero_timestamp, joined_segments};
+        CLEANUP => segment_bounds::{young_duplicates, emptied_batches};
         CLEANUP => indexes::{full_indexes, compacted_times};
         CLEANUP => markers::{empty_transactions};
         CLEANUP => large_passes::{large_pass, full_map};
@@ -139,7 +148,7 @@ impl Scripted for Kafka {
         CLEANUP => cleanup::{retained_producer, uncommitted_cleanup, former_compaction};
         CLEANUP => compacted_logs::{kept_tombstones, expired_tombstones};
         CLEANUP => cleanup::{retention, compaction, compaction_lag, producer_expiry};
-        CLEANUP => cleanup::{sole_segment};
+        CLEANUP => cleanup::{sole_segment, compacted_segments};
         TOPICS => setting_values::{list_settings, setting_bounds, shared_minimum};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
@@ -147,6 +156,9 @@ impl Scripted for Kafka {
         TOPICS => descriptions::{described_topics, described_brokers, refused_changes};
         TOPICS => drawn_settings::{default_counts, racks, largest_page};
         TOPICS => features::{features};
+        TOPICS => controllers::{controller_listeners};
+        TOPICS => admin_requests::{feature_updates, group_settings, resource_results};
+        TOPICS => admin_requests::{described_directories, entry_limits};
         TOPICS => listings::{metadata_versions, topic_selections, internal_topics, api_versions};
         TOPICS => admin_results::{creation_results, deletion_versions, election_results, listed_moves};
         TOPICS => credentials::{scram_credentials, disabled_acls, misplaced_sasl};
@@ -161,6 +173,7 @@ impl Scripted for Kafka {
         REPLICAS => adding_replicas::{frozen_watermark, low_watermarks, repeated_move};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};
         REPLICAS => logs::{marker_tail, large_tail};
+        REPLICAS => indexes::{truncated_times};
         REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};
         REPLICAS => isr::{produce_timeouts, bumped_epoch, handover, deposed_leader, partial_move};
         REPLICAS => isr::{deleted_while_waiting};
@@ -194,6 +207,8 @@ impl Scripted for Kafka {
         GROUPS => reloads::{reloaded_groups};
         GROUPS => steadiness::{unrenewed_timers};
         GROUPS => random_consumers::{random_consumers};
+        GROUPS => group_assignments::{delayed_target, group_epochs, awaited_partitions};
+        GROUPS => group_assignments::{converting_successors, common_protocols};
         GROUPS => groups::{rebalances, static_member, rebalance_timeout, session_timeout};
         GROUPS => consumer_groups::{reconciliation, static_consumer, subscriptions, revocation_timeout, migration};
         TRANSACTIONS => transactional_offsets::{deleted_pending_offsets};
@@ -215,6 +230,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => transaction_versions::{offset_versions, refused_offsets};
         TRANSACTIONS => transaction_writes::{mixed_producers, misdirected_writes};
         TRANSACTIONS => markers::{offset_markers};
+        TRANSACTIONS => response_fields::{batched_additions, producer_fields, unverified_epochs};
         TRANSACTIONS => transaction_states::{transaction_states};
         TRANSACTIONS => transaction_races::{refused_markers, prepared_transaction, late_verification};
         TRANSACTIONS => transaction_races::{first_writes, isolated_coordinator, growing_transaction, producer_ids};

@@ -280,6 +280,10 @@ pub(super) async fn leader_epochs(s: &mut Script) -> Step {
         s.ok("the current epoch", s.end_of(epoch, -1)).await?.end_offset,
         1,
     )?;
+    let mut request = s.fetch(1);
+    request.topics[0].partitions[0].last_fetched_epoch = epoch;
+    let found = s.read("an epoch without records", request).await?.diverging_epoch;
+    same("where an epoch without records diverges", (found.epoch, found.end_offset), (-1, -1))?;
     s.append(s.produce_one("k"), 1).await?;
     for time in [EARLIEST, 0] {
         same("the first record's epoch", s.ok("the start", s.look_up(time, -1)).await?.leader_epoch, first)?;

@@ -11,7 +11,7 @@ use super::transactions::Producer;
 use crate::client::now;
 use crate::records::{self, Decoded};
 use crate::workload::kafka::read_committed::whole_batches;
-use crate::workload::scripts::{Stage, Step, eventually, same};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 /// Where a batch of [`batch_from`] has its first record's offset delta.
 const OFFSET_DELTA: usize = batch::HEADER_SIZE + 4;
@@ -179,4 +179,21 @@ pub(super) async fn checked_records(s: &mut Script) -> Step {
     s.append(s.produce(batch_of("timeless", &[-1])), 2).await?;
     let records = decode(&s.read("a batch", s.fetch(2)).await?, 2)?.0;
     same("the stored timestamps", records.iter().map(|it| it.timestamp).collect(), vec![None])
+}
+
+/// A batch that does not decompress is refused, and the next one in its request is stored.
+pub(super) async fn garbled_neighbour(s: &mut Script) -> Step {
+    s.create_partitions(2).await?;
+    let valid = compressed(batch_of("k", &[now()]), Codec::Gzip);
+    let mut garbled = valid.clone();
+    garbled[batch::HEADER_SIZE..].fill(7);
+    batch::seal(&mut garbled);
+    s.append(s.produce(valid.clone()), 0).await?;
+    let mut both = s.produce(garbled);
+    s.partition.index = 1;
+    s.append(s.produce(valid.clone()), 0).await?;
+    both.topic_data[0].partition_data.extend(s.produce(valid).topic_data.remove(0).partition_data);
+    let all = s.whole("a batch that does not decompress", both).await?.responses;
+    let stored = all.iter().flat_map(|it| &it.partition_responses).map(|it| (it.index, it.error_code == 0));
+    same("which of two compressed batches are stored", sorted(stored), vec![(0, false), (1, true)])
 }

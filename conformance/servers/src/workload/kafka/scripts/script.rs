@@ -69,6 +69,13 @@ impl Script {
         Self { partition: self.partition.clone(), topics: Arc::clone(&self.topics), ..new }
     }
 
+    /// A fork that connects to the controllers' listeners.
+    pub(super) fn at_controllers(&mut self) -> Self {
+        let mut client = self.client.peer();
+        client.is_script = true;
+        Self { client, ..self.fork() }
+    }
+
     /// A fork with another name, and the same partition until it creates a topic.
     pub(super) fn other(&mut self, suffix: &str) -> Self {
         Self { name: format!("{}-{suffix}", self.name).as_str().into(), ..self.fork() }

@@ -1,0 +1,114 @@
+//! A script for admin clients that bootstrap from the controllers, and so pass no broker (KIP-919).
+
+use highwater_conformance_history::operation::Node;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
+use highwater_wire::messages::{
+    AlterPartitionReassignmentsRequest, DescribeClusterRequest, DescribeConfigsRequest,
+    ListPartitionReassignmentsRequest,
+};
+
+use super::cluster::CONTROLLER;
+use super::requests::Request;
+use super::script::{LONG_MS, Script, needs, same_code};
+use super::topics::{PREFERRED, SET, TIMEOUT_MS, creating};
+use crate::wire::describe_quorum;
+use crate::workload::kafka::admin::TOPIC;
+use crate::workload::scripts::{Stage, Step, eventually, sorted, wrong};
+
+const SETTING: &str = "flush.messages";
+
+/// A client of one controller's listener.
+struct Admin {
+    s: Script,
+    node: Node,
+}
+
+impl Admin {
+    /// NOT_CONTROLLER is the response under test, so nothing is retried.
+    async fn gets<R: Request>(&mut self, step: &str, request: R, expected: ErrorCode) -> Step<R::Part> {
+        let Some((code, part)) = self.s.once(self.node, request, LONG_MS).await? else {
+            self.s.attempt.disturb();
+            return Err(wrong(step, &"no response", &"a response"));
+        };
+        same_code(R::API_KEY, step, code, expected).map(|()| part)
+    }
+
+    async fn ok<R: Request>(&mut self, step: &str, request: R) -> Step<R::Part> {
+        self.gets(step, request, ErrorCode::NONE).await
+    }
+
+    /// The cluster's id, the active controller, and all controllers.
+    async fn cluster(&mut self) -> Step<(String, i32, Vec<i32>)> {
+        let request = DescribeClusterRequest { endpoint_type: CONTROLLER, ..Default::default() };
+        let it = self.ok("the controllers", request).await?;
+        Ok((it.cluster_id.to_string(), it.controller_id, sorted(it.brokers.iter().map(|one| one.broker_id))))
+    }
+
+    /// `None` as long as the controller lacks the topic.
+    async fn setting(&mut self) -> Step<Option<String>> {
+        let resources = vec![DescribeConfigsResource {
+            resource_type: TOPIC,
+            resource_name: self.s.name.clone(),
+            configuration_keys: Some(vec![SETTING.into()]),
+        }];
+        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let described = self.s.once(self.node, request, LONG_MS).await?;
+        Ok(described.and_then(|(_, mut it)| Some(it.configs.pop()?.value?.to_string())))
+    }
+
+    /// A standby forwards nothing.
+    async fn refuse_changes(&mut self) -> Step {
+        let (step, code, id) = ("a standby", ErrorCode::NOT_CONTROLLER, self.s.broker_ids()[0]);
+        let new = self.s.other("refused").topic(1, 1, &[]);
+        self.gets(step, creating(new), code).await?;
+        self.gets(step, self.s.extend(9, None), code).await?;
+        self.gets(step, self.s.alter(SET, SETTING, "9"), code).await?;
+        self.gets(step, self.s.reassign(Some(&[id])), code).await?;
+        self.gets(step, self.s.elect(PREFERRED, 0), code).await?;
+        self.gets(step, self.s.delete_topic(), code).await?;
+        self.gets(step, describe_quorum(), ErrorCode::NOT_LEADER_OR_FOLLOWER).await.map(drop)
+    }
+
+    async fn answer_without_changes(&mut self) -> Step {
+        let (step, timeout_ms) = ("any controller", TIMEOUT_MS);
+        self.gets(step, DescribeClusterRequest::default(), ErrorCode::MISMATCHED_ENDPOINT_TYPE).await?;
+        self.ok(step, AlterPartitionReassignmentsRequest { timeout_ms, ..Default::default() }).await?;
+        self.ok(step, ListPartitionReassignmentsRequest { timeout_ms, topics: None }).await.map(drop)
+    }
+}
+
+/// Each controller names the active one and describes settings. Only the active one changes anything, and the brokers follow.
+pub(super) async fn controller_listeners(s: &mut Script) -> Step {
+    s.attempt.rely_on_leader();
+    s.create_partitions(1).await?;
+    let cluster_id = s.ok("the brokers", DescribeClusterRequest::default()).await?.cluster_id.to_string();
+    for (count, stage) in (2..).zip([Stage::Healthy, Stage::Restarted]) {
+        s.await_stage(stage).await?;
+        let quorum = s.ok("the quorum", describe_quorum()).await?;
+        let voters = sorted(quorum.current_voters.iter().map(|it| it.replica_id));
+        let (mut active, mut standbys) = (Vec::new(), Vec::new());
+        for &id in &voters {
+            let node = s.client.node_of(id).filter(|it| s.client.shared.context.controllers.contains_key(it));
+            needs(node.is_some(), "port named controller")?;
+            let mut admin = Admin { s: s.at_controllers(), node: node.unwrap_or_default() };
+            let expected = (cluster_id.clone(), quorum.leader_id, voters.clone());
+            eventually!(s, "the cluster at a controller", admin.cluster().await?, expected.clone());
+            admin.answer_without_changes().await?;
+            if id == quorum.leader_id { &mut active } else { &mut standbys }.push(admin);
+        }
+        for admin in &mut active {
+            admin.ok("the active controller", describe_quorum()).await?;
+            admin.ok("the active controller", s.extend(count, None)).await?;
+            admin.ok("the active controller", s.alter(SET, SETTING, &count.to_string())).await?;
+        }
+        for admin in active.iter_mut().chain(&mut standbys) {
+            eventually!(s, "a setting at a controller", admin.setting().await?, Some(count.to_string()));
+        }
+        for admin in &mut standbys {
+            admin.refuse_changes().await?;
+        }
+        eventually!(s, "the partitions at a broker", s.replicas().await?.len(), count as usize);
+    }
+    Ok(())
+}
