@@ -79,7 +79,15 @@ pub enum Verdict {
     },
 }
 
+/// How a verdict that the machine's slowness prevented begins.
+pub(crate) const SLOW: &str = "the machine was too slow";
+
 impl Verdict {
+    /// Whether playing again on a calmer machine may give a verdict.
+    pub(crate) fn was_too_slow(&self) -> bool {
+        matches!(self, Self::Inconclusive { because } if because.starts_with(SLOW))
+    }
+
     /// The failure, if there is one.
     pub(crate) fn failure(&self) -> Option<&Failure> {
         if let Self::Fail(failure) = self { Some(failure) } else { None }

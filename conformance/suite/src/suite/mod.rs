@@ -240,7 +240,7 @@ impl Shared<'_> {
         }
         let has_no_system =
             matches!(played.verdict, play::Verdict::Inconclusive { .. }) && played.scenes.is_empty();
-        if has_no_system || timing::was_too_slow(&played.verdict) {
+        if has_no_system || played.verdict.was_too_slow() {
             self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push(place);
         }
         let reporter = Reporter { target: self.target, options: self.options };

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::Target;
 use crate::checks::relies_on_clocks;
-use crate::play::{Failure, Verdict, live};
+use crate::play::{Failure, SLOW, Verdict, live};
 use crate::scenario::{Scenario, ScenarioKind};
 use crate::targets::Capability;
 
@@ -22,18 +22,10 @@ const NAP: Duration = Duration::from_millis(50);
 const SHARE_MIN: u128 = 33;
 const SAMPLE: Duration = Duration::from_millis(200);
 
-/// How a verdict that the machine's slowness prevented begins.
-pub(crate) const SLOW: &str = "the machine was too slow";
-
 /// Whether the target plays this scenario in real time.
 pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
     target.is_foreign
         && (scenario.about() != ScenarioKind::Quorum || scenario.is_live() && !live::is_simulated(can))
-}
-
-/// Whether playing again on a calmer machine may give a verdict.
-pub(crate) fn was_too_slow(verdict: &Verdict) -> bool {
-    matches!(verdict, Verdict::Inconclusive { because } if because.starts_with(SLOW))
 }
 
 /// Plays once, and again if the failure may be due to timing. `doubts_expectations` asks for that even on a
@@ -154,7 +146,7 @@ mod tests {
         let unmet = failing("t leader n2, within 60 s", None);
         assert_eq!(after(false, &[&unmet, &unmet]), unmet);
         assert_eq!(after(false, &[&unmet, &Verdict::Pass]), Verdict::Pass);
-        assert!(was_too_slow(&after(true, &[&unmet, &unmet])));
+        assert!(after(true, &[&unmet, &unmet]).was_too_slow());
     }
 
     #[test]

@@ -2,8 +2,7 @@
 //!
 //! A correct controller refuses a step in every attempt. A slow one misses steps by chance, and then a pass says nothing.
 
-use crate::play::{Played, Verdict};
-use crate::suite::timing::SLOW;
+use crate::play::{Played, SLOW, Verdict};
 
 const ATTEMPTS_MAX: usize = 5;
 
@@ -42,7 +41,6 @@ pub(super) fn confirmed(mut attempt: impl FnMut() -> (Played, Option<Missed>)) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::suite::timing::was_too_slow;
 
     /// The verdict after attempts that pass and miss these steps. All of them must be made.
     fn after(attempts: &[Option<usize>], may_be_refusal: bool) -> Verdict {
@@ -65,7 +63,7 @@ mod tests {
 
     #[test]
     fn steps_that_are_missed_by_chance_give_no_verdict() {
-        assert!(was_too_slow(&after(&[1, 2, 3, 4, 5].map(Some), true)));
-        assert!(was_too_slow(&after(&[Some(2); ATTEMPTS_MAX], false)));
+        assert!(after(&[1, 2, 3, 4, 5].map(Some), true).was_too_slow());
+        assert!(after(&[Some(2); ATTEMPTS_MAX], false).was_too_slow());
     }
 }
