@@ -184,7 +184,7 @@ pub(super) async fn resource_results(s: &mut Script) -> Step {
     s.await_settings("").await
 }
 
-/// DescribeLogDirs lists the partitions that it is asked for, or all, and the size of each volume (KIP-827).
+/// DescribeLogDirs lists the partitions that it is asked for, or all, and each volume's size if it is known (KIP-827).
 pub(super) async fn described_directories(s: &mut Script) -> Step {
     let (node, size) = (s.client.node_of(s.broker_ids()[0]), batch_of("k", &[0]).len() as i64);
     s.create_partitions(3).await?;
@@ -204,7 +204,8 @@ pub(super) async fn described_directories(s: &mut Script) -> Step {
         let listed = all.iter().flat_map(|it| &it.topics).filter(|it| !is_all || it.name == s.name);
         let found = listed.flat_map(|it| &it.partitions).map(|it| (it.partition_index, it.partition_size));
         same(&format!("the sizes of {step}"), sorted(found), expected)?;
-        let fits = all.iter().all(|it| it.error_code == 0 && (1..=it.total_bytes).contains(&it.usable_bytes));
+        let is_plausible = |total, usable| (total, usable) == (-1, -1) || (1..=total).contains(&usable);
+        let fits = all.iter().all(|it| it.error_code == 0 && is_plausible(it.total_bytes, it.usable_bytes));
         same("whether there are directories, each with usable bytes", !all.is_empty() && fits, true)?;
     }
     Ok(())
