@@ -58,7 +58,25 @@ def read_signed(source: io.BytesIO) -> int:
     return value >> 1 ^ -(value & 1)
 
 
-def parse(data: bytes) -> list[Message]:
+def read_text(source: io.BytesIO) -> str | None:
+    length = read_signed(source)
+    return None if length < 0 else source.read(length).decode(errors="replace")
+
+
+def checksum_of(content: bytes, is_control: bool) -> Message:
+    # Leave out the coordinator's epoch, which is a leader epoch.
+    content = content[:-5] if is_control else content
+    return {"Content": f"{len(content)} bytes, checksum {crc32c(content)}"}
+
+
+def fields_of(content: bytes, is_control: bool) -> Message:
+    source = io.BytesIO(content)
+    key, value = read_text(source), read_text(source)
+    headers = [{"Key": read_text(source), "Value": read_text(source)} for _ in range(read_signed(source))]
+    return {"Key": key} if is_control else {"Key": key, "Value": value, "Headers": headers}
+
+
+def parse(data: bytes, describe: Callable[[bytes, bool], Message] = checksum_of) -> list[Message]:
     """The whole batches in `data`, as a consumer sees them. Consumers discard a partial batch at the end, and so does this."""
     batches = []
     while len(data) >= PREFIX.size:
@@ -72,13 +90,10 @@ def parse(data: bytes) -> list[Message]:
         while source.tell() < len(source.getbuffer()):
             record = io.BytesIO(source.read(read_signed(source))[1:])
             time, offset, content = first_time + read_signed(record), base + read_signed(record), record.read()
-            if attributes & CONTROL:
-                # Leave out the coordinator's epoch, which is a leader epoch.
-                content = content[:-5]
             entries.append({
                 "Offset": offset,
                 "Timestamp": newest if attributes & LOG_APPEND_TIME else time,
-                "Content": f"{len(content)} bytes, checksum {crc32c(content)}",
+                **describe(content, bool(attributes & CONTROL)),
             })
         batches.append({
             "Offset": base, "LastOffset": base + last, "LeaderEpoch": epoch, "Magic": magic, "Valid": checksum == crc32c(rest),

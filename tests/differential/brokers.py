@@ -190,8 +190,8 @@ class Cluster:
 class Kafka(Cluster):
     is_kafka = True
 
-    def __init__(self, jvm: Jvm, layout: Layout, schemas: Schemas, work: Path, zookeeper: str = "") -> None:
-        super().__init__("kafka", layout, schemas, work, jvm.log, zookeeper)
+    def __init__(self, jvm: Jvm, layout: Layout, schemas: Schemas, work: Path, zookeeper: str = "", name: str = "kafka") -> None:
+        super().__init__(name, layout, schemas, work, jvm.log, zookeeper)
         self.jvm = jvm
 
     def storage(self, arguments: list[str]) -> None:

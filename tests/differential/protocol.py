@@ -64,6 +64,9 @@ class Schemas:
         spec: Message = json.loads(re.sub(r"(?m)^\s*//.*$", "", self.jar.read(f"common/message/{message}.json").decode()))
         return spec
 
+    def is_flexible(self, api: str, version: int) -> bool:
+        return version in version_range(self.spec(api + "Request")["flexibleVersions"])
+
     @functools.cache
     def names(self) -> dict[int, str]:
         """The names of the APIs, by key."""
@@ -191,19 +194,22 @@ class Connection:
         return data
 
     def ask(self, api: str, version: int, body: Message, quirk: str | None = None) -> Message:
+        self.send(api, version, body, quirk)
+        return {} if api == "Produce" and body["Acks"] == 0 else self.receive(api, version)
+
+    def send(self, api: str, version: int, body: Message, quirk: str | None = None) -> None:
         spec = self.schemas.spec(api + "Request")
-        flexible = version in version_range(spec["flexibleVersions"])
         self.correlation += 1
         client = {"null client id": None, "Latin-1 client id": b"caf\xe9"}.get(quirk or "", b"differential")
-        writer = Writer(flexible, quirk)
+        writer = Writer(self.schemas.is_flexible(api, version), quirk)
         frame = struct.pack(">hhi", spec["apiKey"], version, self.correlation) + Writer(False, quirk).value("string", client)
         frame += writer.value([], {}) + writer.value(self.schemas.fields(api + "Request", version), body)
         if quirk == "trailing bytes":
             frame += b"\x01\0\0"
         self.socket.sendall(struct.pack(">i", len(frame)) + frame)
-        if api == "Produce" and body["Acks"] == 0:
-            return {}
-        reader = Reader(flexible, io.BytesIO(self.read(int.from_bytes(self.read(4)))))
+
+    def receive(self, api: str, version: int) -> Message:
+        reader = Reader(self.schemas.is_flexible(api, version), io.BytesIO(self.read(int.from_bytes(self.read(4)))))
         if reader.value("int32") != self.correlation:
             raise ValueError(f"{api} v{version}: the response belongs to another request")
         if api != "ApiVersions":
