@@ -113,6 +113,7 @@ type Completed = Result<(), Reason>;
 /// What the clients of a round share. Clones share it too.
 #[derive(Debug, Clone)]
 struct Context<T> {
+    seed: u64,
     recorder: Recorder<T>,
     connector: Connector,
     statuses: Statuses,
@@ -133,7 +134,7 @@ struct Context<T> {
     is_shared: bool,
     /// Whether nodes may lose their disks in this round.
     has_wipes: bool,
-    /// Whether nodes are killed during the scripts, where they could also be stopped cleanly or left running.
+    /// Whether nodes are killed during the scripts, rather than stopped cleanly or left running.
     has_crashes: bool,
     /// Whether the round ends with changes of the voters.
     has_voter_changes: bool,

@@ -122,6 +122,7 @@ pub(super) fn play<W: Workload>(
         (addresses.len(), settings.iter().map(|(key, value)| format!(" {key}={value}")).collect::<String>());
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
+        seed: round.seed,
         recorder: Recorder::new(),
         connector: if let Clusters::Brokers(_, connector) = clusters {
             connector.clone()
@@ -141,7 +142,8 @@ pub(super) fn play<W: Workload>(
         },
         is_shared: nodes.is_none(),
         has_wipes: size >= 3 && can.contains(&Capability::LostDisks) && rng.bool(),
-        has_crashes: matches!(round.seed % 4, 0 | 3),
+        has_crashes: matches!(round.seed % 4, 0 | 3)
+            || can.contains(&Capability::Processes) && !can.contains(&Capability::GracefulStop),
         // These clusters take snapshots most often.
         has_voter_changes: round.seed % 3 == 1,
         // These clusters have three or more nodes.

@@ -41,7 +41,7 @@ mod unregistration;
 mod view;
 mod voters;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -118,6 +118,8 @@ struct Shared {
     faults: Notify,
     /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
     creations: Semaphore,
+    /// The recorded sequences that have passed, by subject and index. Another attempt leaves them out.
+    replayed: Mutex<BTreeSet<(&'static str, usize)>>,
 }
 
 impl Shared {
@@ -340,6 +342,7 @@ impl Workload for Kafka {
             unexpected: Mutex::default(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
+            replayed: Mutex::default(),
         };
         let mut kafka = Self {
             shared: Arc::new(shared),

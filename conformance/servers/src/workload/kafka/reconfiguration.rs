@@ -254,7 +254,7 @@ impl Changes<'_, '_> {
             };
             served.iter().for_each(|connection| connection.close());
             peer.map_err(|failure| {
-                format!("with a full client listener, its controller's fails: {failure}")
+                format!("its controller listener fails while its client listener is full: {failure}")
             })?;
             let count = served.len();
             room.contains(&count).then_some(()).ok_or_else(|| format!("it serves {count} more, not {room:?}"))

@@ -32,6 +32,8 @@ const SHOWN_MAX: usize = 300;
 pub(in crate::workload) enum Stage {
     #[default]
     Healthy,
+    /// Still no fault. It is for thousands of requests, which would make the other scripts miss their timeouts.
+    Busy,
     /// Still no fault, and each script has ended or waits for a later stage.
     Quiet,
     /// [`Roles::lagging`] runs, but its leaders do not hear it.
@@ -55,7 +57,7 @@ pub(in crate::workload) enum Stage {
 impl Stage {
     pub(super) fn words(self) -> &'static str {
         match self {
-            Self::Healthy | Self::Quiet => "",
+            Self::Healthy | Self::Busy | Self::Quiet => "",
             Self::Lagging => ", while a follower lags",
             Self::Isolated => ", while a node is cut off",
             Self::Rejoined => ", after a node was cut off",
@@ -105,6 +107,7 @@ pub(super) struct Progress {
     pub(super) end: Option<Step>,
     /// Whether it relies on which node leads.
     pub(super) has_roles: bool,
+    pub(super) was_stop_forced: bool,
     /// The scripts without which its failure cannot repeat.
     pub(super) suspects: Vec<String>,
     deadline: Option<Instant>,
@@ -152,6 +155,7 @@ pub(in crate::workload) struct Attempt {
     pub(super) slowdown: u32,
     pub(super) peers: Arc<[Peer]>,
     pub(super) is_repeated: bool,
+    pub(super) has_restart: bool,
 }
 
 impl Attempt {
@@ -220,6 +224,11 @@ impl Attempt {
         lock(&self.progress).has_roles = true;
     }
 
+    /// Whether a node did not stop in time for the restart, and was killed.
+    pub(in crate::workload) fn was_stop_forced(&self) -> bool {
+        lock(&self.progress).was_stop_forced
+    }
+
     pub(in crate::workload) fn roles(&self) -> Step<Roles> {
         self.rely_on_leader();
         self.roles.ok_or(End::NotDrawn("three voters"))
@@ -228,6 +237,11 @@ impl Attempt {
     /// Whether an earlier attempt has failed.
     pub(in crate::workload) fn is_repeated(&self) -> bool {
         self.is_repeated
+    }
+
+    /// Whether the nodes can restart. If not, [`Stage::Restarted`] comes all the same.
+    pub(in crate::workload) fn has_restart(&self) -> bool {
+        self.has_restart
     }
 
     /// The node that is cut off now.
@@ -365,7 +379,17 @@ mod tests {
     fn attempt() -> Attempt {
         let (progress, lost, stage) = (Arc::default(), Arc::default(), watch::channel(Stage::Healthy).1);
         let peers = Arc::default();
-        Attempt { progress, stage, lost, roles: None, messages: None, slowdown: 1, peers, is_repeated: false }
+        Attempt {
+            progress,
+            stage,
+            lost,
+            roles: None,
+            messages: None,
+            slowdown: 1,
+            peers,
+            is_repeated: false,
+            has_restart: false,
+        }
     }
 
     #[tokio::test]

@@ -57,6 +57,7 @@ pub(super) async fn play<W: Scripted>(
             slowdown: context.slowdown,
             peers: Arc::clone(&peers),
             is_repeated: number > 1,
+            has_restart: stages.nemesis.can(Capability::Processes),
         };
         let (mut script, body) = (workload.script(name, attempt.clone()), one.body);
         let task = async move {
@@ -80,8 +81,9 @@ pub(super) async fn play<W: Scripted>(
         };
         tasks.push(context.statuses.spawn(name, task));
     }
-    stages.enter(Stage::Healthy, None).await?;
-    stages.enter(Stage::Quiet, None).await?;
+    for stage in [Stage::Healthy, Stage::Busy, Stage::Quiet] {
+        stages.enter(stage, None).await?;
+    }
     if let Some(roles) = roles {
         stages.stall(roles.lagging).await?;
         stages.isolate(roles.isolated).await?;
@@ -185,7 +187,9 @@ impl<W: Scripted> Stages<'_, '_, W> {
         for node in nodes.into_iter().filter(|_| restarts && is_clean) {
             self.nemesis.repair()?;
             self.workload.await_health(self.nemesis).await?;
-            self.nemesis.stop(node).await?;
+            if !self.nemesis.stop(node).await? {
+                self.all.iter().for_each(|one| lock(&one.progress).was_stop_forced = true);
+            }
         }
         self.nemesis.repair()?;
         self.workload.await_health(self.nemesis).await?;

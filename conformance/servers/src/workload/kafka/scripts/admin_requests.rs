@@ -18,7 +18,7 @@ use super::topics::{APPEND, DELETE, PREFERRED, SET, SUBTRACT, TIMEOUT_MS};
 use crate::workload::kafka::PARTITIONS;
 use crate::workload::kafka::admin::{GROUP, SAFE_DOWNGRADE, TOPIC, UPGRADE, update_feature};
 use crate::workload::kafka::last_settings::TRANSACTION_VERSION;
-use crate::workload::kafka::topic_settings::{OF_FILE, describing};
+use crate::workload::kafka::topic_settings::{OF_DEFAULT, OF_FILE, describing};
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 const UNSAFE_DOWNGRADE: i8 = 3;
@@ -73,10 +73,9 @@ pub(super) async fn feature_updates(s: &mut Script) -> Step {
 }
 
 fn of_group(s: &Script, changes: &[(i8, &str, i32)], validate_only: bool) -> IncrementalAlterConfigsRequest {
-    let mut request = IncrementalAlterConfigsRequest { validate_only, ..s.alter(SET, "", "") };
+    let mut request = IncrementalAlterConfigsRequest { validate_only, ..s.alter_group("", 0) };
     let all = changes.iter().flat_map(|it| s.alter(it.0, it.1, &it.2.to_string()).resources);
     request.resources[0].configs = all.flat_map(|it| it.configs).collect();
-    request.resources[0].resource_type = GROUP;
     request
 }
 
@@ -109,13 +108,16 @@ pub(super) async fn group_settings(s: &mut Script) -> Step {
     let session: i32 = s.drawn("group.consumer.session.timeout.ms")?;
     let fastest: i32 = s.drawn("group.consumer.min.heartbeat.interval.ms")?;
     let heartbeat: i32 = s.drawn("group.consumer.heartbeat.interval.ms")?;
-    for (key, valid, invalid) in [
+    let mut bounds = vec![
         (SESSION, least, least - 1),
         (SESSION, most, most + 1),
         (HEARTBEAT, fastest, fastest - 1),
         (HEARTBEAT, session - 1, session),
-        ("consumer.assignment.interval.ms", 0, -1),
-    ] {
+    ];
+    let is_kafka_4_3 = s.is_kafka_4_3().await?;
+    let of_broker = if is_kafka_4_3 { OF_FILE } else { OF_DEFAULT };
+    bounds.extend(is_kafka_4_3.then_some(("consumer.assignment.interval.ms", 0, -1)));
+    for (key, valid, invalid) in bounds {
         for (value, code) in [(valid, ErrorCode::NONE), (invalid, ErrorCode::INVALID_CONFIG)] {
             s.gets(&format!("{key}={value}"), of_group(s, &[(SET, key, value)], true), code).await?;
         }
@@ -136,7 +138,7 @@ pub(super) async fn group_settings(s: &mut Script) -> Step {
     s.ok("a deletion", of_group(s, &[(DELETE, HEARTBEAT, 0)], false)).await?;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
-        await_times(s, [(heartbeat, OF_FILE), (most, OF_GROUP)]).await?;
+        await_times(s, [(heartbeat, of_broker), (most, OF_GROUP)]).await?;
     }
     Ok(())
 }

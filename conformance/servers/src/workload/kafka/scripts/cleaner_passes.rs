@@ -21,7 +21,7 @@ pub(super) fn horizon(header: BatchHeader) -> Option<i64> {
 }
 
 /// The first batch from this offset on.
-async fn header_at(s: &mut Script, offset: i64) -> Step<Option<BatchHeader>> {
+pub(super) async fn header_at(s: &mut Script, offset: i64) -> Step<Option<BatchHeader>> {
     let data = s.read("a batch", s.fetch(offset)).await?;
     Ok(whole_batches(&data).next().map(|it| *it.header()))
 }

@@ -52,7 +52,14 @@ impl Script {
 
     /// Whether this node has had the time to write its checkpoints at each stop up to [`Stage::Restarted`].
     pub(super) fn stops_cleanly(&self, node: Node) -> bool {
-        self.client.shared.context.restarts_cleanly() && self.attempt.lost().ok() != Some(node)
+        let is_killed = self.attempt.lost().ok() == Some(node) || self.attempt.was_stop_forced();
+        self.client.shared.context.restarts_cleanly() && !is_killed
+    }
+
+    /// Waits for a stage, and leaves the script out unless this node [stops cleanly](Self::stops_cleanly).
+    pub(super) async fn await_without_kill(&mut self, stage: Stage, node: Node) -> Step {
+        self.await_stage(stage).await?;
+        self.stops_cleanly(node).then_some(()).ok_or(End::NotDrawn("nodes that stop cleanly"))
     }
 
     /// Closes the active segment.
@@ -130,7 +137,10 @@ pub(super) async fn sole_segment(s: &mut Script) -> Step {
         s.append(s.produce(batch_of("k", &[now() - 9 * HOUR_MS])), offset).await?;
         eventually!(s, "the start of a log whose only segment is old", s.offset(EARLIEST).await?, offset + 1);
     }
-    for node in s.partition.newest(&s.client).map(|view| view.replicas).unwrap_or_default() {
+    let replicas = s.replicas().await?.concat();
+    let nodes = Vec::from_iter(replicas.iter().filter_map(|id| s.client.node_of(*id)));
+    same("how many replicas are on known brokers", nodes.len(), replicas.len().max(1))?;
+    for node in nodes {
         eventually!(
             s,
             "the size and lag of a log that has expired",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_wire::messages::consumer_group_describe::response::{Assignment, DescribedGroup};
 use highwater_wire::messages::consumer_group_heartbeat::request::TopicPartitions;
 use highwater_wire::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest as Heartbeat, DescribeLogDirsRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest as Heartbeat, IncrementalAlterConfigsRequest,
     OffsetCommitRequest,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
@@ -17,6 +17,7 @@ use super::topics::SET;
 use crate::workload::kafka::admin::GROUP;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::kafka::members::assigned;
+use crate::workload::kafka::settings::CONSUMER_SESSION;
 use crate::workload::kafka::{GROUP_SIZE, MEMBERS_MAX};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
@@ -111,15 +112,25 @@ impl Script {
         self.lengthen_sessions().await
     }
 
+    pub(super) fn alter_group(&self, key: &str, value: i32) -> IncrementalAlterConfigsRequest {
+        let mut request = self.alter(SET, key, &value.to_string());
+        request.resources[0].resource_type = GROUP;
+        request
+    }
+
+    pub(super) async fn set_for_group(&mut self, key: &str, value: i32) -> Step {
+        // Kafka's own bounds refuse the scripts' values.
+        self.needs_setting(CONSUMER_SESSION)?;
+        self.ok("a group's setting", self.alter_group(key, value)).await
+    }
+
     /// Gives the group long sessions, and waits until its coordinator knows that.
     pub(super) async fn lengthen_sessions(&mut self) -> Step {
         needs(self.client.shared.support().consumer_protocol, "KIP-848 groups")?;
         for (key, value) in
             [("consumer.session.timeout.ms", LONG_MS), ("consumer.heartbeat.interval.ms", INTERVAL_MS)]
         {
-            let mut request = self.alter(SET, key, &value.to_string());
-            request.resources[0].resource_type = GROUP;
-            self.ok("a group's setting", request).await?;
+            self.set_for_group(key, value).await?;
         }
         let first = Consumer::new(self, "first");
         eventually!(
@@ -189,12 +200,6 @@ impl Script {
 
     pub(super) fn first_heartbeat(&self) -> Heartbeat {
         Consumer::new(self, "first").full()
-    }
-
-    /// Whether a member may commit what it has kept in an older epoch too (KIP-1251). Only an unrelated version tells of Kafka 4.3.
-    pub(super) async fn has_assignment_epochs(&mut self) -> bool {
-        let node = self.client.any_node();
-        matches!(self.client.version::<DescribeLogDirsRequest>(node, i16::MAX).await, Ok(5..))
     }
 
     pub(super) fn describe_consumer_group(&self) -> ConsumerGroupDescribeRequest {
@@ -292,7 +297,7 @@ pub(super) async fn reconciliation(s: &mut Script) -> Step {
     }
     s.settle(&mut [&mut first, &mut second, &mut third], &[2, 2, 2]).await?;
     same("whether the uniform assignor is sticky", first.owned.is_subset(&before.owned), true)?;
-    let is_current = s.has_assignment_epochs().await;
+    let is_current = s.is_kafka_4_3().await?;
     for partition in &before.owned {
         s.partition.index = partition.1;
         let code =

@@ -2,10 +2,8 @@
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::{
-    AlterPartitionReassignmentsRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    ListPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
 };
 
 use super::cluster::CONTROLLER;
@@ -14,6 +12,7 @@ use super::script::{LONG_MS, Script, needs, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, creating};
 use crate::wire::describe_quorum;
 use crate::workload::kafka::admin::TOPIC;
+use crate::workload::kafka::topic_settings::describing;
 use crate::workload::scripts::{Stage, Step, eventually, sorted, wrong};
 
 const SETTING: &str = "flush.messages";
@@ -47,12 +46,7 @@ impl Admin {
 
     /// `None` as long as the controller lacks the topic.
     async fn setting(&mut self) -> Step<Option<String>> {
-        let resources = vec![DescribeConfigsResource {
-            resource_type: TOPIC,
-            resource_name: self.s.name.clone(),
-            configuration_keys: Some(vec![SETTING.into()]),
-        }];
-        let request = DescribeConfigsRequest { resources, ..Default::default() };
+        let request = describing(TOPIC, &self.s.name, Some(&[SETTING]));
         let described = self.s.once(self.node, request, LONG_MS).await?;
         Ok(described.and_then(|(_, mut it)| Some(it.configs.pop()?.value?.to_string())))
     }

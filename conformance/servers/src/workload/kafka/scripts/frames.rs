@@ -2,6 +2,8 @@
 
 use std::io;
 
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_history::operation::Node;
 use highwater_net::TcpStream;
 use highwater_wire::{ApiKey, ErrorCode};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -9,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::connections::interrupted;
 use super::script::Script;
 use super::topics::UNKNOWN_BROKER;
+use crate::workload::Context;
 use crate::workload::kafka::client::Failure;
 use crate::workload::scripts::{Step, same, sleep_ms};
 
@@ -31,16 +34,22 @@ pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize)
     bytes.chunks_exact(2).take(count).map(|pair| i16::from_be_bytes([pair[0], pair[1]])).collect()
 }
 
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// A connection on which no request has been sent.
+pub(super) async fn connect(context: &Context<Op>, node: Node) -> io::Result<Box<dyn Stream>> {
+    let address = context.addresses[&node].as_str();
+    let host = address.rsplit_once(':').map_or("", |it| it.0.trim_matches(['[', ']']));
+    Ok(Box::new(context.connector.secure(TcpStream::connect(address).await?, host).await?))
+}
+
 /// Opens a connection, and sends these pieces with pauses between them.
-pub(super) async fn send(
-    s: &mut Script,
-    pieces: &[&[u8]],
-) -> Step<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+pub(super) async fn send(s: &mut Script, pieces: &[&[u8]]) -> Step<Box<dyn Stream>> {
     let (node, context) = (s.client.any_node(), &s.client.shared.context);
-    let (address, connector) = (context.addresses[&node].clone(), context.connector.clone());
     let sent = async {
-        let host = address.rsplit_once(':').map_or("", |it| it.0.trim_matches(['[', ']']));
-        let mut stream = connector.secure(TcpStream::connect(address.as_str()).await?, host).await?;
+        let mut stream = connect(context, node).await?;
         for piece in pieces {
             stream.write_all(piece).await?;
             stream.flush().await?;

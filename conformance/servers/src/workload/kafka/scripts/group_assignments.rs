@@ -7,20 +7,12 @@ use super::consumer_groups::Consumer;
 use super::group_codes::{INCONSISTENT, REJOIN};
 use super::groups::{Member, PREPARING};
 use super::script::{Script, needs};
-use super::topics::SET;
 use crate::application::consumer_protocol;
-use crate::workload::kafka::admin::GROUP;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// The default of `group.consumer.max.assignment.interval.ms`.
 const LONGEST_INTERVAL_MS: u16 = 15_000;
-
-async fn set_for_group(s: &mut Script, key: &str, value: u16) -> Step {
-    let mut request = s.alter(SET, key, &value.to_string());
-    request.resources[0].resource_type = GROUP;
-    s.ok("a group's setting", request).await.map(drop)
-}
 
 /// A static classic member that subscribes to this topic alone.
 fn classic_reader(s: &Script, instance: &str, topic: &str) -> Member {
@@ -38,14 +30,14 @@ async fn rejoin(s: &mut Script, classic: &mut Member, count: usize) -> Step {
 
 /// Within `consumer.assignment.interval.ms` members follow the last target, except where they unsubscribe.
 pub(super) async fn delayed_target(s: &mut Script) -> Step {
-    needs(s.has_assignment_epochs().await, "assignment intervals")?;
+    needs(s.is_kafka_4_3().await?, "assignment intervals")?;
     s.create_consumer_group(2).await?;
     let [mut owner, mut new] = ["a", "b"].map(|id| Consumer::new(s, id));
     s.attempt.set_deadline(LONGEST_INTERVAL_MS.into());
     s.settle(&mut [&mut owner], &[2]).await?;
-    set_for_group(s, "consumer.assignment.interval.ms", LONGEST_INTERVAL_MS).await?;
+    s.set_for_group("consumer.assignment.interval.ms", LONGEST_INTERVAL_MS.into()).await?;
     // Responses show this one, so it tells when the coordinator has both.
-    set_for_group(s, "consumer.heartbeat.interval.ms", 400).await?;
+    s.set_for_group("consumer.heartbeat.interval.ms", 400).await?;
     eventually!(s, "the new interval", s.ok("a member", owner.full()).await?.heartbeat_interval_ms, 400);
     let (epoch, mut classic) = (owner.epoch, Member::new(s, None));
     same("a new member's partitions and epoch", (new.beat(s).await?, new.epoch), (0, epoch))?;
@@ -63,7 +55,7 @@ pub(super) async fn delayed_target(s: &mut Script) -> Step {
     same("the group's state and epochs", found, ("Assigning", epoch.wrapping_add(3), epoch))?;
     s.attempt.end_deadline();
     s.ok("a classic member", classic.leave()).await?;
-    set_for_group(s, "consumer.assignment.interval.ms", 0).await?;
+    s.set_for_group("consumer.assignment.interval.ms", 0).await?;
     s.settle(&mut [&mut owner, &mut new], &[0, 2]).await
 }
 
@@ -74,7 +66,7 @@ pub(super) async fn group_epochs(s: &mut Script) -> Step {
         member.send(s, request).await?;
         same(&format!("the group epoch after {step}"), s.describe_consumers().await?.group_epoch, expected)
     }
-    needs(s.has_assignment_epochs().await, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
     let [mut a, mut b, mut idle] = ["a", "b", "idle"].map(|id| Consumer::new(s, id));
     for (member, pattern) in [(&mut a, Some(&s.name)), (&mut b, Some(&s.name)), (&mut idle, None)] {
@@ -141,7 +133,7 @@ pub(super) async fn awaited_partitions(s: &mut Script) -> Step {
 
 /// A static successor with the same subscription changes a stable group's protocol without a rebalance.
 pub(super) async fn converting_successors(s: &mut Script) -> Step {
-    needs(s.has_assignment_epochs().await, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
     let (mut first, mut idle) = (classic_reader(s, "instance", &s.name), classic_reader(s, "idle", "absent"));
     // Version 3 with a missing topic and null user data. The leader leaves the other member out.

@@ -8,8 +8,6 @@ use super::group_codes::REJOIN;
 use super::groups::{Member, SHORT_MS};
 use super::requests::Request;
 use super::script::Script;
-use super::topics::SET;
-use crate::workload::kafka::admin::GROUP;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms};
 
@@ -269,9 +267,7 @@ pub(super) async fn slow_members(s: &mut Script) -> Step {
     let (mut a, mut b, mut c) =
         (s.other_group("a").await?, s.other_group("b").await?, s.other_group("c").await?);
     b.lengthen_sessions().await?;
-    let mut request = c.alter(SET, "consumer.session.timeout.ms", &SHORT_MS.to_string());
-    request.resources[0].resource_type = GROUP;
-    c.ok("a group's setting", request).await?;
+    c.set_for_group("consumer.session.timeout.ms", SHORT_MS.into()).await?;
     for group in [&mut a, &mut b, &mut c, &mut *s] {
         group.await_coordinator(Stage::Rejoined).await?;
     }

@@ -10,7 +10,7 @@ use super::script::{LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::scripts::{End, Stage, Step, eventually, same};
+use crate::workload::scripts::{Stage, Step, eventually, same};
 
 /// The start moves record by record. There is one replica, since a follower of Kafka 4.3.1 may stop within a batch.
 pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
@@ -100,13 +100,10 @@ pub(super) async fn checkpointed_start(s: &mut Script) -> Step {
     let epoch = s.ok("the start", s.look_up(EARLIEST, -1)).await?.leader_epoch;
     s.ok("a record", s.delete_records(1)).await?;
 
-    s.await_stage(Stage::StillLost).await?;
-    if !s.stops_cleanly(node) {
-        return Err(End::NotDrawn("nodes that stop cleanly"));
-    }
+    s.await_without_kill(Stage::StillLost, node).await?;
     s.ok("more records", s.delete_records(3)).await?;
 
-    s.await_stage(Stage::Restarted).await?;
+    s.await_without_kill(Stage::Restarted, node).await?;
     for time in [EARLIEST, 0] {
         let found = s.ok("the start", s.look_up(time, -1)).await?;
         same("the log start and its epoch", (found.offset, found.leader_epoch), (3, epoch))?;

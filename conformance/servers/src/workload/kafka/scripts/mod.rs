@@ -55,7 +55,9 @@ mod purgatory;
 mod quorum;
 mod quotas;
 mod random_consumers;
+mod recorded;
 mod records;
+mod releases;
 mod reloads;
 mod requests;
 mod response_fields;
@@ -114,6 +116,10 @@ impl Scripted for Kafka {
     type Script = Script;
 
     const SCRIPTS: Table<Script> = table! {
+        GROUPS => recorded::{recorded_groups};
+        TRANSACTIONS => recorded::{recorded_transactions};
+        RECORDS => recorded::{recorded_records};
+        TOPICS => recorded::{recorded_topics};
         RECORDS => fetches::{session_partitions, large_responses, redirections};
         RECORDS => purgatory::{waiting_retries, closed_segment};
         RECORDS => records::{versions, leader_epochs, fetch_limits, fetch_session, validation, sequences};

@@ -1,8 +1,7 @@
 //! Scripts about reassignments that are throttled, cancelled, or missed by a broker.
 
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
-use highwater_wire::messages::{DescribeLogDirsRequest, ProduceRequest};
+use highwater_wire::messages::ProduceRequest;
 
 use super::script::Script;
 use super::topics::{PREFERRED, UNKNOWN_BROKER};
@@ -78,15 +77,10 @@ pub(super) async fn shrinking_move(s: &mut Script) -> Step {
     same("the number of moves", s.reassignments().await?.len(), 1)?;
     s.await_stage(Stage::Rejoined).await?;
     s.await_isr(&[spare, lagging]).await?;
-    let topics = Some(vec![DescribableLogDirTopic { topic: s.name.clone(), partitions: vec![0] }]);
     eventually!(
         s,
         "the logs of a replica that was removed while it was cut off",
-        {
-            s.node = Some(isolated);
-            let all = s.ok("a partition", DescribeLogDirsRequest { topics: topics.clone() }).await?.results;
-            all.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions).count()
-        },
+        s.stored(isolated).await?.len(),
         0
     );
     Ok(())

@@ -1,10 +1,9 @@
 //! A script about requests with no partitions, with one twice, or with limits that no client sets.
 
 use highwater_conformance_history::kafka::{EARLIEST, LATEST};
-use highwater_wire::ErrorCode;
-use highwater_wire::messages::{FetchRequest, ListOffsetsRequest};
+use highwater_wire::messages::FetchRequest;
+use highwater_wire::{ApiKey, ErrorCode};
 
-use super::connections::interrupted;
 use super::records::{LATEST_TIERED, batch_counts};
 use super::script::{LONG_MS, Script};
 use crate::workload::scripts::{Step, same};
@@ -60,8 +59,8 @@ pub(super) async fn odd_reads(s: &mut Script) -> Step {
         s.gets("an offset after the end", s.delete_records(3), ErrorCode::OFFSET_OUT_OF_RANGE).await?;
     same("the low watermark of a refusal", found.low_watermark, -1)?;
     let mut times = vec![(EARLIEST, 0), (LATEST, 2), (LATEST_TIERED, -1), (i64::MAX, -1)];
-    let ((pending, since), node) = (PENDING_UPLOAD, s.client.any_node());
-    if s.client.version::<ListOffsetsRequest>(node, since).await.map_err(|it| interrupted(s, it))? == since {
+    let (pending, since) = PENDING_UPLOAD;
+    if s.has_version(ApiKey::ListOffsets, since).await? {
         times.push((pending, -1));
     }
     for (time, offset) in times {

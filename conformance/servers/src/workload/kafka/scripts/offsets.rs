@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::offset_commit::request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -15,6 +14,7 @@ use highwater_wire::messages::offset_fetch::request::{
 use highwater_wire::messages::{
     DeleteGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
+use highwater_wire::{ApiKey, ErrorCode};
 
 use super::group_failover::TERMS;
 use super::groups::Member;
@@ -28,6 +28,9 @@ pub(super) const WITH_RETENTION: i16 = 4;
 
 /// The first version of OffsetFetch with topic ids.
 const FETCH_BY_ID: i16 = 10;
+
+/// The same for OffsetCommit.
+const COMMIT_BY_ID: i16 = 10;
 
 impl Script {
     /// A commit from outside the group, with the leader epoch 0.
@@ -133,8 +136,7 @@ pub(super) async fn commits(s: &mut Script) -> Step {
         let expected = (0, version.into(), if version < 6 { -1 } else { 0 }, "m".to_owned());
         same("the committed offset", s.ok("an offset", s.fetch_offset(false)).await?, vec![expected])?;
     }
-    let node = s.client.any_node();
-    if s.client.version::<OffsetFetchRequest>(node, FETCH_BY_ID).await == Ok(FETCH_BY_ID) {
+    if s.has_version(ApiKey::OffsetFetch, FETCH_BY_ID).await? {
         let all = s.whole("all offsets", s.fetch_all_offsets()).await?.groups;
         let ids = all.iter().flat_map(|group| &group.topics).map(|topic| topic.topic_id);
         same("the ids of a group's topics", ids.collect(), vec![s.partition.id])?;
@@ -260,7 +262,12 @@ pub(super) async fn recreated_offsets(s: &mut Script) -> Step {
     group.ok("a topic's name", group.commit(2, "")).await?;
     s.ok("a topic with offsets", s.delete_topic()).await?;
     s.create_partitions(2).await?;
-    group.gets("the old topic's id", group.commit(3, ""), ErrorCode::UNKNOWN_TOPIC_ID).await?;
+    if s.has_version(ApiKey::OffsetCommit, COMMIT_BY_ID).await? {
+        group.gets("the old topic's id", group.commit(3, ""), ErrorCode::UNKNOWN_TOPIC_ID).await?;
+    } else {
+        // Without an id, the deletion may still take the new topic's offset with it.
+        eventually!(s, "the old topic's offsets", group.offsets().await?, vec![]);
+    }
     group.partition = s.partition.clone();
     group.ok("the new topic", group.commit(4, "")).await?;
     eventually!(s, "whether an old offset is left", group.offsets().await?.contains(&2), false);

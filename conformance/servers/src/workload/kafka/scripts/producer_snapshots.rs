@@ -6,7 +6,7 @@ use highwater_wire::ErrorCode;
 use super::records::batch_from;
 use super::script::Script;
 use crate::client::now;
-use crate::workload::scripts::{End, Stage, Step, same, sorted};
+use crate::workload::scripts::{Stage, Step, same, sorted};
 
 /// A producer's id, epoch, last sequence, last timestamp, coordinator epoch and open transaction.
 type Known = (i64, i32, i32, i64, i32, i64);
@@ -42,17 +42,14 @@ pub(super) async fn remembered_producers(s: &mut Script) -> Step {
     }
     s.roll().await?;
 
-    s.await_stage(Stage::StillLost).await?;
-    if !s.stops_cleanly(node) {
-        return Err(End::NotDrawn("nodes that stop cleanly"));
-    }
+    s.await_without_kill(Stage::StillLost, node).await?;
     s.append(s.produce(from(late, 1, 4, 1)), 10).await?;
     s.append(s.produce_one("k"), 11).await?;
     let before = s.producers().await?;
     same("the number of producers", before.len(), 4)?;
     s.ok("the records of all producers", s.delete_records(11)).await?;
     for stage in [Stage::StillLost, Stage::Restarted] {
-        s.await_stage(stage).await?;
+        s.await_without_kill(stage, node).await?;
         same("the producers without records", &s.producers().await?, &before)?;
         for (id, epoch, sequence, count, offset, next) in batches {
             let found =

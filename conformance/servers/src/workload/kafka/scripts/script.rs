@@ -1,5 +1,6 @@
 //! Routes and retries the requests of a script.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,6 +20,9 @@ pub(super) const LONG_MS: i32 = 850_000;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
 
+/// The last version of DeleteTopics without topic ids.
+const DELETE_BY_NAME: i16 = 5;
+
 /// Scripts have a thousand requests. Inlining each would take minutes to compile.
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = Step<T>> + Send + 'a>>;
 
@@ -33,7 +37,7 @@ pub(in crate::workload) struct Script {
     pub(super) node: Option<Node>,
     pub(super) attempt: Attempt,
     /// The topics that it and its forks have created.
-    pub(super) topics: Arc<Mutex<Vec<(Str, Uuid)>>>,
+    pub(super) topics: Arc<Mutex<BTreeSet<Str>>>,
 }
 
 pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
@@ -85,8 +89,8 @@ impl Script {
     pub(super) async fn delete_own_topics(mut self) {
         let topics = std::mem::take(&mut *lock(&self.topics));
         let mut s = Self { attempt: self.attempt.for_cleanup(), ..self.fork() };
-        for (name, id) in topics {
-            (s.name, s.partition.id) = (name, id);
+        for name in topics {
+            (s.name, s.version) = (name, Some(DELETE_BY_NAME));
             // The script may have deleted it. If it stays and does harm, the next wait for recovery says so.
             drop(s.whole("the topic of a script that has ended", s.delete_topic()).await);
         }
@@ -102,8 +106,12 @@ impl Script {
 
     pub(super) async fn await_stage(&mut self, stage: Stage) -> Step {
         self.attempt.await_stage(stage).await?;
-        self.client.shared.context.nodes().into_iter().for_each(|node| self.client.disconnect(node));
+        self.disconnect();
         Ok(())
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        self.client.shared.context.nodes().into_iter().for_each(|node| self.client.disconnect(node));
     }
 
     pub(super) fn ok<'a, R: Request>(&'a mut self, step: &'a str, request: R) -> Boxed<'a, R::Part> {
@@ -236,7 +244,7 @@ impl Script {
         })
     }
 
-    async fn route(&mut self, to: To, node: Option<Node>) -> Result<Node, Failure> {
+    pub(super) async fn route(&mut self, to: To, node: Option<Node>) -> Result<Node, Failure> {
         self.client.avoided = self.attempt.isolated();
         match (node, to) {
             (Some(node), _) => Ok(node),

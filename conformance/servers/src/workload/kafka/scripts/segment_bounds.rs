@@ -7,13 +7,13 @@ use highwater_core::batch::Codec;
 use highwater_wire::messages::FetchRequest;
 use tokio::time::Instant;
 
+use super::cleaner_passes::header_at;
 use super::cleanup::{COMPACT, HOUR, INTERVAL_MS, SEGMENTS};
 use super::records::{batch_counts, batch_from, batch_of, compressed};
 use super::script::{HOUR_MS, LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Step, eventually, same, sleep_ms};
 
 /// The `segment.ms` of [`super::topics::NO_ROLL_BY_AGE`], which these topics have.
@@ -118,13 +118,12 @@ pub(super) async fn young_duplicates(s: &mut Script) -> Step {
 /// The base offset, number of records, codec, and base and largest timestamps of the first batch from this
 /// offset on.
 async fn batch_at(s: &mut Script, offset: i64) -> Step<Option<(i64, i32, Codec, i64, i64)>> {
-    let data = s.read("a batch", s.fetch(offset)).await?;
-    let header = whole_batches(&data).next().map(|it| *it.header());
+    let header = header_at(s, offset).await?;
     Ok(header.map(|it| (it.base_offset, it.count, it.codec(), it.base_timestamp, it.max_timestamp)))
 }
 
-/// The last batch of a pass stays as an empty header, without its codec. The next pass removes it, and keeps
-/// the producer's last batch in the same way.
+/// Before Kafka 4.4, the last batch of a pass stays as an empty header, without its codec. The next pass removes it,
+/// and keeps the producer's last batch in the same way.
 pub(super) async fn emptied_batches(s: &mut Script) -> Step {
     let (mut producer, time) = (Producer::new(s, false, LONG_MS).await?, now());
     create(s, &COMPACT).await?;
@@ -140,7 +139,9 @@ pub(super) async fn emptied_batches(s: &mut Script) -> Step {
     producer.end(s, false).await?;
     s.await_stable().await?;
     let empty = |offset: i64| Some((offset, 0, Codec::None, -1, time + offset));
-    eventually!(s, "the last batch of a pass", batch_at(s, 2).await?, empty(2));
+    let expected =
+        if s.is_kafka_4_4().await? { Some((3, 1, Codec::None, time + 3, time + 3)) } else { empty(2) };
+    eventually!(s, "the last batch of a pass", batch_at(s, 2).await?, expected);
     same("the keys around an emptied batch", s.keys(false).await?.as_str(), "a aborted")?;
     s.roll().await?;
     eventually!(s, "the last batch of a producer", batch_at(s, 2).await?, empty(3));

@@ -78,7 +78,7 @@ impl Script {
     /// Creates the script's topic, and returns its id.
     pub(super) async fn begin_topic(&mut self, topic: CreatableTopic) -> Step<Uuid> {
         let id = self.ok("a new topic", creating(topic)).await?.topic_id;
-        lock(&self.topics).push((self.name.clone(), id));
+        lock(&self.topics).insert(self.name.clone());
         self.partition = Partition::new(&self.name, 0, id, 0, Policy::Nothing);
         Ok(id)
     }

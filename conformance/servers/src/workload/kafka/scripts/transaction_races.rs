@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
-use highwater_wire::ErrorCode;
-use highwater_wire::messages::{DescribeTransactionsRequest, InitProducerIdRequest, WriteTxnMarkersRequest};
+use highwater_wire::messages::{DescribeTransactionsRequest, InitProducerIdRequest};
+use highwater_wire::{ApiKey, ErrorCode};
 
 use super::requests::Request;
 use super::roles::NAMES_MAX;
@@ -240,9 +240,7 @@ pub(super) async fn first_writes(s: &mut Script) -> Step {
     s.partition.index = 1;
     let s = &mut s.other("second");
     let mut producer = Producer::newest(s).await?;
-    let node = s.client.any_node();
-    let version = s.client.version::<WriteTxnMarkersRequest>(node, VERSIONED_MARKERS).await;
-    needs(version.is_ok_and(|it| it == VERSIONED_MARKERS), "WriteTxnMarkers v2")?;
+    needs(s.has_version(ApiKey::WriteTxnMarkers, VERSIONED_MARKERS).await?, "WriteTxnMarkers v2")?;
     second(&producer).produce(s, "an unknown producer's second batch", "late", gap).await?;
     producer.end(s, false).await?;
     s.await_state("CompleteAbort").await?;

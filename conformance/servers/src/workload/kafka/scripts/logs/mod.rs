@@ -7,7 +7,7 @@ mod writes;
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
 
-use super::script::Script;
+use super::script::{Script, needs};
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
 use crate::workload::scripts::{Roles, Stage, Step, same};
 use writes::Log;
@@ -158,6 +158,7 @@ pub(super) async fn committed_tail(s: &mut Script) -> Step {
 
 /// A follower returns to a log that starts after its own has ended, and then leads. At last all records are deleted.
 pub(super) async fn deleted_backlog(s: &mut Script) -> Step {
+    needs(s.is_kafka_4_3().await?, "moves that complete while an old replica lags (Kafka 4.3)")?;
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
     let mut log = Log::create(s, &[spare, isolated], &[ONE_REPLICA], SMALL).await?;
     log.write(s, BATCHES).await?;

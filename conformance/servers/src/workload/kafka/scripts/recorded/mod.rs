@@ -1,0 +1,182 @@
+//! Scripts that replay random sequences of requests, and expect the responses that were recorded from Kafka (`specs/recordings.md`).
+//!
+//! A sequence that differs before the first fault is played again at once, under new names and more slowly. So an unplanned election
+//! seldom costs the scripts another attempt.
+
+mod batches;
+mod layout;
+mod placeholders;
+mod player;
+mod recording;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::releases::Advertised;
+use super::script::{LONG_MS, Script, needs};
+use crate::workload::kafka::settings::CONSUMER_SESSION;
+use crate::workload::recorder::lock;
+use crate::workload::scripts::{End, Stage, Step, together};
+use placeholders::Placeholders;
+use player::{Pace, Player};
+use recording::{Recording, Sequence};
+
+/// So many consecutive seeds play each sequence once.
+const SHARES: usize = 3;
+
+/// How many sequences of a recording run at once.
+const AT_ONCE: usize = 12;
+
+/// No sequence begins after this time, so that slow brokers finish the stage.
+const TIME: Duration = Duration::from_secs(12);
+
+/// For each run of a sequence. In the last, only the nemesis limits the wait for a response.
+const PACES: [Pace; 3] = [
+    Pace { arrival: Duration::from_millis(15), response: Duration::from_secs(5) },
+    Pace { arrival: Duration::from_millis(100), response: Duration::from_secs(5) },
+    Pace { arrival: Duration::from_millis(300), response: Duration::from_millis(LONG_MS as u64) },
+];
+
+/// The topics that the sequences share and never change, with their numbers of partitions.
+const SHARED_TOPICS: [(&str, usize); 3] = [("t", 2), ("u", 3), ("kept", 1)];
+
+pub(super) async fn recorded_groups(s: &mut Script) -> Step {
+    needs(s.client.shared.support().consumer_protocol, "KIP-848 groups")?;
+    replay(s, &recording::GROUPS, &SHARED_TOPICS).await
+}
+
+pub(super) async fn recorded_transactions(s: &mut Script) -> Step {
+    needs(s.client.shared.support().version_2, "transaction.version 2")?;
+    replay(s, &recording::TRANSACTIONS, &SHARED_TOPICS).await
+}
+
+pub(super) async fn recorded_records(s: &mut Script) -> Step {
+    replay(s, &recording::RECORDS, &[]).await
+}
+
+pub(super) async fn recorded_topics(s: &mut Script) -> Step {
+    replay(s, &recording::TOPICS, &[]).await
+}
+
+struct Replay {
+    recording: &'static Recording,
+    advertised: Advertised,
+    placeholders: Placeholders,
+    /// The indexes of the sequences that have not begun. The last is next.
+    left: Mutex<Vec<usize>>,
+    /// Those that go on after the restart.
+    unfinished: Mutex<Vec<(usize, Player)>>,
+    /// The one with the lowest index is reported, so that each attempt reports the same.
+    failures: Mutex<BTreeMap<usize, End>>,
+}
+
+async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, usize)]) -> Step {
+    s.needs_setting(CONSUMER_SESSION)?;
+    needs(s.is_kafka_4_3().await?, "DescribeLogDirs v5 (Kafka 4.3)")?;
+    s.attempt.set_deadline(LONG_MS as u64 / 2);
+
+    let mut placeholders = Placeholders { shared: s.name.to_string(), ..Placeholders::default() };
+    for (number, (name, partitions)) in (1..).zip(topics) {
+        let mut topic = s.other(name);
+        topic.create_partitions(*partitions).await?;
+        placeholders
+            .variables
+            .push((format!("$topic{number}"), hex::encode(topic.partition.id.0.to_be_bytes()).into()));
+    }
+    let (advertised, shared) = (s.advertised().await?, Arc::clone(&s.client.shared));
+    let share = ((shared.context.seed % SHARES as u64) as usize..recording.len()).step_by(SHARES);
+    let left = share.rev().filter(|index| !lock(&shared.replayed).contains(&(recording.subject, *index)));
+    let (left, (unfinished, failures)) = (Mutex::new(left.collect()), Default::default());
+    let replay = Replay { recording, advertised, placeholders, left, unfinished, failures };
+
+    s.await_stage(Stage::Busy).await?;
+    let end = Instant::now() + TIME * shared.context.slowdown;
+    together((0..AT_ONCE).map(|_| replay.begin_all(s.fork(), end)).collect()).await?;
+    replay.first_failure()?;
+    if !lock(&replay.left).is_empty() {
+        let what =
+            format!("some recorded sequences about {} (a cluster had no time for them)", recording.subject);
+        shared.context.statuses.leave_out(what);
+    }
+    s.await_stage(Stage::Restarted).await?;
+    let unfinished = std::mem::take(&mut *lock(&replay.unfinished));
+    together(unfinished.into_iter().map(|(index, player)| replay.resume(index, player)).collect()).await?;
+    replay.first_failure()
+}
+
+impl Replay {
+    fn first_failure(&self) -> Step {
+        lock(&self.failures).pop_first().map_or(Ok(()), |(_, end)| Err(end))
+    }
+
+    fn next(&self, end: Instant) -> Option<usize> {
+        lock(&self.left).pop_if(|_| Instant::now() < end && lock(&self.failures).is_empty())
+    }
+
+    async fn begin_all(&self, mut s: Script, end: Instant) -> Step {
+        while let Some(index) = self.next(end) {
+            let sequence = self.recording.sequence(index);
+            if let Some(api) = self.missing_api(&sequence) {
+                s.client
+                    .shared
+                    .context
+                    .statuses
+                    .leave_out(format!("recorded sequences with {api}, which the broker lacks"));
+                continue;
+            }
+            match self.begin(&mut s, &sequence).await {
+                Ok(player) if sequence.restart < sequence.steps.len() && s.attempt.has_restart() => {
+                    lock(&self.unfinished).push((index, player));
+                }
+                Ok(player) => self.pass(index, player).await,
+                Err(end) => drop(lock(&self.failures).insert(index, end)),
+            }
+        }
+        Ok(())
+    }
+
+    /// An API of the sequence that is not advertised in the recorded version.
+    fn missing_api(&self, sequence: &Sequence) -> Option<String> {
+        let missing = sequence.steps.iter().find(|step| {
+            self.recording
+                .layouts
+                .of(&format!("{}Request", step.api), step.version)
+                .is_ok_and(|layout| !self.advertised.has(layout.key, step.version))
+        });
+        missing.map(|step| format!("{} v{}", step.api, step.version))
+    }
+
+    /// Plays a sequence up to the restart.
+    async fn begin(&self, s: &mut Script, sequence: &Sequence) -> Step<Player> {
+        let mut last = End::Stalled;
+        for (run, pace) in PACES.into_iter().enumerate() {
+            let script = Script { topics: Arc::default(), ..s.other(&format!("{}-{run}", sequence.seed)) };
+            let mut player = Player::new(script, &self.recording.layouts, self.placeholders.clone());
+            match player.play(sequence, 0..sequence.restart, pace).await {
+                Ok(()) => return Ok(player),
+                Err(end) => last = end,
+            }
+            player.script.delete_own_topics().await;
+        }
+        Err(last)
+    }
+
+    /// The restart comes only once, so a difference takes another attempt of the script.
+    async fn resume(&self, index: usize, mut player: Player) -> Step {
+        let sequence = self.recording.sequence(index);
+        let pace = PACES[1 + usize::from(player.script.attempt.is_repeated())];
+        match player.play(&sequence, sequence.restart..sequence.steps.len(), pace).await {
+            Ok(()) => self.pass(index, player).await,
+            Err(end) => drop(lock(&self.failures).insert(index, end)),
+        }
+        Ok(())
+    }
+
+    async fn pass(&self, index: usize, player: Player) {
+        lock(&player.script.client.shared.replayed).insert((self.recording.subject, index));
+        player.script.delete_own_topics().await;
+    }
+}
