@@ -39,10 +39,13 @@ fn on_one_broker(code: i32, home: &Path, script: &str, flags: &[&str]) -> String
 #[test]
 fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     let home = scratch("home");
-    let forgetful = "rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties";
+    let forgetful =
+        "echo forgetting; rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties";
     let printed = on_one_broker(1, &home, forgetful, &["--svg", "lost.svg"]);
     contains(&printed, &["kill n1", "Produce plain-", "isr/safety/3", "highwater-kafka-seed-1.cut.jsonl"]);
-    contains(&printed, &["also violates clients/"]);
+    contains(&printed, &["also violates clients/", "logs are in highwater-kafka-seed-1.logs"]);
+    let log = fs::read_to_string(home.join("highwater-kafka-seed-1.logs/n1.log")).expect("a log");
+    assert!(log.matches("forgetting").count() > 1, "{log}");
     let picture = fs::read_to_string(home.join("lost.svg")).expect("a picture");
     roxmltree::Document::parse(&picture).expect("SVG");
     contains(&picture, &["is killed", "Produce"]);
@@ -146,18 +149,63 @@ fn history_that_is_empty_or_cut_off_does_not_pass() {
     }
 }
 
+/// The report of a run that fails on one coordination server, whose zoo.cfg `sed` has edited.
+fn on_one_server(edits: &str, flags: &str) -> String {
+    let home = scratch("home");
+    let deaf = r#"command = "sed -i 'EDITS' {{dir}}/zoo.cfg; exec {{program}} coordination {{dir}}/zoo.cfg""#
+        .replace("EDITS", edits);
+    let lines = COORDINATION.lines().map(|line| if line.starts_with("command =") { &deaf } else { line });
+    fs::write(home.join("mine.toml"), format!("nodes = 1\n{}", lines.collect::<Vec<_>>().join("\n")))
+        .expect("a launch file");
+    let line =
+        format!("conformance --target launch:mine.toml workload --threads 1 --workload-time 1s {flags}");
+    let output = command(&line.split(' ').collect::<Vec<_>>()).current_dir(&home).output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
+    text(&output)
+}
+
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_accepted_failure_of_a_script_does_not_hide_another() {
-    let home = scratch("home");
-    let deaf = r#"command = "sed -i '/superDigest/d; /extendedTypes/d' {{dir}}/zoo.cfg; exec {{program}} coordination {{dir}}/zoo.cfg""#;
-    let lines = COORDINATION.lines().map(|line| if line.starts_with("command =") { deaf } else { line });
-    fs::write(home.join("mine.toml"), format!("nodes = 1\n{}", lines.collect::<Vec<_>>().join("\n")))
-        .expect("a launch file");
-    let line = "conformance --target launch:mine.toml workload --threads 1 --workload-time 1s --except clients/responses/6";
-    let output = command(&line.split(' ').collect::<Vec<_>>()).current_dir(&home).output().expect("it runs");
-    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    contains(&text(&output), &["clients/responses/7", "the script identities", "the superuser"]);
+    let printed = on_one_server("/superDigest/d; /extendedTypes/d", "--except clients/responses/6");
+    contains(&printed, &["clients/responses/7", "the script identities", "the superuser"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_server_that_takes_no_snapshots_fails() {
+    let printed = on_one_server("s/^snapCount=.*/snapCount=99999999/; /snapSizeLimit/d", "--seed 2");
+    contains(&printed, &["coordination/snapshot/3", "n1 has 0 after"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_differs_from_a_recording_fails_at_that_step() {
+    let lenient =
+        "exec {{program}} broker {{dir}}/server.properties --override offset.metadata.max.bytes=9000";
+    let printed = on_one_broker(1, &scratch("home"), lenient, &[]);
+    let line = printed.lines().find(|line| line.contains("the script recorded-")).expect(&printed);
+    contains(line, &["ErrorCode of", "of sequence", "NONE instead of OFFSET_METADATA_TOO_LARGE"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_launch_file_that_offers_less_raises_no_alarm() {
+    let deaf = r#"stop_signal = "QUIT"
+command = "trap '' QUIT; exec {{program}} broker {{dir}}/server.properties""#;
+    let files = [
+        (format!("faults = ['kill']\n{REFERENCE}"), "nodes that stop cleanly"),
+        (REFERENCE.replace(START, deaf), "nodes that stop cleanly"),
+        (REFERENCE.replace("{{settings}}", ""), "does not pass"),
+    ];
+    for (file, left_out) in files {
+        let home = scratch("home");
+        fs::write(home.join("mine.toml"), file).expect("a launch file");
+        let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --workload-time 1s";
+        let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+        contains(&text(&output), &[left_out]);
+    }
 }
 
 #[test]

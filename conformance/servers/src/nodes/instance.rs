@@ -61,7 +61,7 @@ impl Instance<'_> {
     }
 
     /// Its output file and its own log file.
-    fn all_logs(&self) -> Vec<PathBuf> {
+    pub(super) fn all_logs(&self) -> Vec<PathBuf> {
         let own = self.scope().program().log.as_ref().and_then(|path| self.scope().word(path).ok());
         [self.output()].into_iter().chain(own.map(|path| self.scope().site().dir.join(path))).collect()
     }

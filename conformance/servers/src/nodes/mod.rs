@@ -1,9 +1,11 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
 mod cuts;
+mod exit;
 mod footprint;
 mod instance;
 mod layout;
+mod logs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -26,9 +28,11 @@ use crate::launch::scope::{Format, LaterSettings, Layout, ProcessRef, identity};
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, Place};
 use cuts::Cuts;
+pub(crate) use exit::Exit;
 pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
+pub(crate) use logs::Logs;
 
 /// The environment variable that names a directory in which to keep the logs.
 const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
@@ -66,6 +70,8 @@ pub(crate) struct Nodes {
     peers: BTreeMap<i32, BTreeSet<std::net::SocketAddr>>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
+    /// How the process ended that [`Self::check`] last reported.
+    pub(crate) exit: Option<Exit>,
     // Fields are dropped in this order: processes before their network and their files.
     processes: BTreeMap<ProcessRef, Process>,
     cuts: Option<Cuts>,
@@ -124,6 +130,7 @@ impl Nodes {
             audited: Some(Instant::now()),
             peers: BTreeMap::new(),
             is_used: false,
+            exit: None,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
             layout,
@@ -261,6 +268,7 @@ impl Nodes {
             return self.audit_if_due();
         };
         self.processes.remove(&who);
+        self.exit = ended.as_ref().ok().map(|status| Exit::from(*status));
         let instance = self.instance(who);
         Err(match ended {
             Ok(status) => instance.died(status, !self.is_used),

@@ -105,6 +105,8 @@ enum Stop {
     Violated(Requirement, String),
     /// There is no verdict.
     Inconclusive(String),
+    /// There is none, but there may be one with more of the machine.
+    Overloaded(String),
 }
 
 /// Whether a sequence of faults was played to its end, or why not.

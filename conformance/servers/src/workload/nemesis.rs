@@ -11,13 +11,13 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
-use super::files::{Interruption, compaction, torn};
+use super::files::{Files, Interruption, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
 use super::throttle::Throttle;
 use super::{Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
 use crate::faults::Injection;
-use crate::nodes::{Nodes, tells_of_taken_port};
+use crate::nodes::{Exit, Logs, Nodes, tells_of_taken_port};
 
 /// How long a cluster without faults may take to serve, unless its nodes are known to start slowly.
 pub(super) const RECOVERY: Duration = Duration::from_secs(60);
@@ -101,6 +101,14 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.nodes.as_mut()?.launched()
     }
 
+    pub(super) fn open_logs(&mut self) -> Logs {
+        self.launched().map(|nodes| nodes.open_logs()).unwrap_or_default()
+    }
+
+    fn exit(&mut self) -> Option<Exit> {
+        self.launched()?.exit
+    }
+
     fn record(&self, action: Action, nodes: Vec<Node>, links: Vec<Link>) -> super::recorder::Pending<T> {
         self.context.recorder.begin("", None, T::from_fault(Fault { action, nodes, links, text: None }))
     }
@@ -172,7 +180,8 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             for node in running {
                 let failed =
                     |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
-                count += servers.interrupt(node, interruption, rng).map_err(failed)?;
+                count +=
+                    servers.files(node).map_or(Ok(0), |files| interruption(&*files, rng)).map_err(failed)?;
             }
         }
         let text = (count > 0).then(|| format!("{count} logs {what}"));
@@ -288,6 +297,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         Ok(())
     }
 
+    /// See [`Servers::files`].
+    pub(super) fn files(&self, node: Node) -> Option<Box<dyn Files>> {
+        self.nodes.as_ref()?.files(node)
+    }
+
     /// The host and number of a port in the launch file, without its proxy.
     pub(super) fn port(&self, node: Node, name: &str) -> Option<(String, u16)> {
         self.nodes.as_ref()?.port(node, name)
@@ -389,10 +403,9 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     fn watch(&mut self) -> Result<(), Stop> {
         let checked = self.nodes.as_mut().map_or(Ok(()), Servers::check);
         let why = match checked {
-            // Signal 9 is the machine's doing, such as for lack of memory.
             Err(targets::Fault::Broken(why))
                 if why.contains("exited unexpectedly")
-                    && !why.contains("SIGKILL")
+                    && self.exit() != Some(Exit::Killed)
                     && !tells_of_taken_port(&why) =>
             {
                 return Err(Stop::Violated(KEEPS_RUNNING, why));
@@ -403,7 +416,9 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 "the servers returned more data than a history can hold".to_owned()
             }
             Ok(()) if Instant::now() >= self.end => {
-                "the servers are too slow to finish the round in time".to_owned()
+                return Err(Stop::Overloaded(
+                    "the servers are too slow to finish the round in time".to_owned(),
+                ));
             }
             Ok(()) => {
                 return self.context.statuses.panic().map_or(Ok(()), |panic| Err(Stop::Inconclusive(panic)));
@@ -471,8 +486,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         loop {
             self.watch().map_err(|stop| match stop {
                 // Kafka exits if it cannot register within a minute. No delay explains a crash.
-                Stop::Violated(_, why) if throttle.is_some() && deadline.was_slow() && !is_crash(&why) => {
-                    Stop::Inconclusive(format!("the machine was overloaded, and {why}"))
+                Stop::Violated(_, why)
+                    if throttle.is_some() && deadline.was_slow() && self.exit() != Some(Exit::Crashed) =>
+                {
+                    Stop::Overloaded(format!("the machine was overloaded, and {why}"))
                 }
                 stop => stop,
             })?;
@@ -490,18 +507,13 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                     // Someone else's cluster may have faults of its own.
                     Expiry::Due if self.nodes.is_none() => Stop::Inconclusive(found),
                     Expiry::Due => Stop::Violated(requirement, found),
-                    Expiry::Overloaded => Stop::Inconclusive(format!(
+                    Expiry::Overloaded => Stop::Overloaded(format!(
                         "{found}; the machine was overloaded, so run it again on a quieter one"
                     )),
                 });
             }
         }
     }
-}
-
-/// Whether a signal ended the node, such as that of an abort.
-fn is_crash(report: &str) -> bool {
-    report.lines().next().is_some_and(|line| line.contains("exited unexpectedly (signal"))
 }
 
 fn member(node: Node) -> Member {

@@ -23,7 +23,7 @@ use super::{
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
 use crate::launch::{CLIENT, CONTROLLER};
-use crate::nodes::{Nodes, Plan};
+use crate::nodes::{Logs, Nodes, Plan};
 use crate::ready::wait_for_brokers;
 use crate::simulated::SimulatedNodes;
 use crate::starter::Starter;
@@ -65,8 +65,11 @@ pub(super) struct Played {
     pub(super) violated: Vec<(Anomaly, Vec<String>)>,
     /// What those refer to: the history, and the faults after it.
     pub(super) evidence: History,
+    pub(super) logs: Logs,
     /// Why the round ended early, unless by a violation.
     pub(super) inconclusive: Option<String>,
+    /// Whether that was for lack of CPU time.
+    pub(super) was_overloaded: bool,
     pub(super) notes: BTreeSet<String>,
     pub(super) left_out: LeftOut,
     pub(super) warnings: Vec<Anomaly>,
@@ -158,7 +161,7 @@ pub(super) fn play<W: Workload>(
         goes_on,
         Instant::now() + round.time + OVERTIME * round.slowdown,
     );
-    let mut inconclusive = None;
+    let (mut inconclusive, mut was_overloaded) = (None, false);
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
         Err(Stop::Violated(requirement, found)) => {
             statuses
@@ -166,11 +169,12 @@ pub(super) fn play<W: Workload>(
             statuses.violate(requirement, found);
         }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
+        Err(Stop::Overloaded(why)) => (inconclusive, was_overloaded) = (Some(why), true),
         Ok(()) => {}
     }
     // This drops the clients, which records the requests that still wait.
     drop(runtime);
-    let violations = nemesis.violations();
+    let (violations, logs) = (nemesis.violations(), nemesis.open_logs());
     drop(nemesis);
 
     let operations = recorder.take();
@@ -197,7 +201,9 @@ pub(super) fn play<W: Workload>(
         )),
         violated: violated.into_iter().map(located).collect(),
         evidence,
+        logs,
         inconclusive,
+        was_overloaded,
         notes: statuses.notes(),
         left_out: statuses.left_out(),
         warnings: statuses.warnings(),

@@ -17,6 +17,7 @@ use super::left_out::LeftOut;
 use super::recorder::lock;
 use super::round::{self, Played, Round};
 use super::{Clusters, Workload, scripts};
+use crate::nodes::Logs;
 
 /// The longest round in simulation, where several real clusters run at once, and where a cluster is costly.
 /// Starting and ending a real cluster takes longer than a short round.
@@ -31,8 +32,10 @@ const LAUNCHED_TIME: Duration = Duration::from_secs(80);
 const SHARED_TIME: Duration = Duration::from_secs(15);
 
 /// What is kept of a round.
+#[derive(Default)]
 struct Judged {
     report: WorkloadReport,
+    was_overloaded: bool,
     nodes: usize,
     operations: usize,
     faults: usize,
@@ -91,6 +94,7 @@ pub(super) fn run<W: Workload>(
     // The rounds from `end` on are not needed. After a failure, simulated rounds with lower seeds still finish.
     let (results, next, end) = (Mutex::new(Vec::new()), AtomicU64::new(0), AtomicU64::new(count));
     let goes_on = |number: u64| request.observer.goes_on() && number < end.load(Relaxed);
+    let judge = |seed| Judge { request, name, protocol: W::Op::NAME, seed };
     let work = || {
         while let Some(number) = Some(next.fetch_add(1, Relaxed)).filter(|number| goes_on(*number)) {
             request.observer.progress(&format!("cluster {} of {count}", number + 1));
@@ -99,8 +103,7 @@ pub(super) fn run<W: Workload>(
             if is_simulated && number >= end.load(Relaxed) {
                 break;
             }
-            let judged =
-                played.map(|played| Judge { request, name, protocol: W::Op::NAME, seed }.check(played));
+            let judged = played.map(|played| judge(seed).check(played));
             let report = judged.as_ref().ok().map(|judged| &judged.report);
             let needed = match report.map(|report| (&report.failure, &report.inconclusive)) {
                 Some((None, None)) => count,
@@ -121,6 +124,13 @@ pub(super) fn run<W: Workload>(
     if is_simulated {
         results.retain(|(number, _)| *number < end.load(Relaxed));
         results.sort_by_key(|(number, _)| *number);
+    } else if at_once > 1 && request.observer.goes_on() {
+        repeat_alone(&mut results, |number| {
+            request.observer.progress(&format!("cluster {} of {count}, alone", number + 1));
+            let seed = request.seed.wrapping_add(number);
+            let played = round::play::<W>(clusters, Round { seed, ..round }, &|| request.observer.goes_on())?;
+            Ok(judge(seed).check(played))
+        });
     }
     for (number, judged) in results {
         match judged {
@@ -135,9 +145,33 @@ pub(super) fn run<W: Workload>(
     totals.finish()
 }
 
+/// Servers that spin overload the machine themselves, and so excuse each other. Unless the run has failed anyway, the smallest
+/// cluster that was overloaded gets the machine to itself. Only one does, so that the run ends in time.
+fn repeat_alone(
+    results: &mut [(u64, Result<Judged, Fault>)],
+    play: impl FnOnce(u64) -> Result<Judged, Fault>,
+) {
+    let all =
+        Vec::from_iter(results.iter_mut().filter_map(|(number, it)| Some((*number, it.as_mut().ok()?))));
+    if all.iter().any(|(_, it)| it.report.failure.is_some()) {
+        return;
+    }
+    let overloaded = all.into_iter().filter(|(_, it)| it.was_overloaded);
+    let Some((number, first)) = overloaded.min_by_key(|(_, it)| it.nodes) else { return };
+    let why = first.report.inconclusive.clone().unwrap_or_default();
+    let note = match play(number) {
+        Ok(second) => {
+            let histories = std::mem::replace(first, second).report.notes.join("; ");
+            format!("played again alone: {why}; {histories}")
+        }
+        Err(fault) => format!("could not be played again alone: {fault}"),
+    };
+    first.notes.insert(note);
+}
+
 impl Totals {
     fn add(&mut self, number: u64, judged: Judged) {
-        let Judged { report, nodes, operations, faults, notes, left_out, warnings } = judged;
+        let Judged { report, nodes, operations, faults, notes, left_out, warnings, .. } = judged;
         self.left_out.merge(left_out);
         self.sizes.push((number, nodes));
         self.operations += operations;
@@ -186,6 +220,7 @@ impl Judge<'_> {
         let findings = played.history.check();
         Judged {
             report: self.judge(&played, &findings),
+            was_overloaded: played.was_overloaded,
             nodes: played.nodes,
             operations: played.history.len() - played.faults,
             faults: played.faults,
@@ -227,7 +262,11 @@ impl Judge<'_> {
         let is_wanted = (report.failure.is_some() || report.inconclusive.is_some()) && !is_cut_short;
         if is_wanted || self.request.options.histories.is_some() {
             match self.save(&played.history, anomaly) {
-                Ok(note) => report.notes.extend(is_wanted.then_some(note)),
+                Ok((path, note)) if is_wanted => {
+                    report.notes.push(note);
+                    report.notes.extend(save_logs(&played.logs, &path.with_extension("logs")));
+                }
+                Ok(_) => {}
                 Err(why) if is_wanted => report.notes.push(why),
                 Err(why) => report.inconclusive = Some(why),
             }
@@ -265,8 +304,8 @@ impl Judge<'_> {
             .collect()
     }
 
-    /// Writes the history, and the one that is cut to the anomaly. Says where they are.
-    fn save(&self, history: &History, anomaly: Option<&Anomaly>) -> Result<String, String> {
+    /// Writes the history, and the one that is cut to the anomaly. Returns the first one's path, and a note on both.
+    fn save(&self, history: &History, anomaly: Option<&Anomaly>) -> Result<(PathBuf, String), String> {
         let directory = self.request.options.histories.clone().unwrap_or_default();
         let failed = |error| {
             format!(
@@ -276,13 +315,12 @@ impl Judge<'_> {
         };
         let (path, file) = self.create(&directory).map_err(failed)?;
         write(history, file).map_err(failed)?;
-        let Some(anomaly) = anomaly else { return Ok(format!("the history is in {}", path.display())) };
+        let note = format!("the history is in {}", path.display());
+        let Some(anomaly) = anomaly else { return Ok((path, note)) };
         let cut = path.with_extension("cut.jsonl");
         File::create(&cut).and_then(|file| write(&history.cut(anomaly), file)).map_err(failed)?;
-        let (path, cut) = (path.display(), cut.display());
-        Ok(format!(
-            "the history is in {path}, and cut to this anomaly in {cut}\n`highwater history FILE --svg PICTURE` draws either"
-        ))
+        let advice = "`highwater history FILE --svg PICTURE` draws either";
+        Ok((path, format!("{note}, and cut to this anomaly in {}\n{advice}", cut.display())))
     }
 
     /// A run on real servers does not repeat exactly, so an earlier history is never overwritten.
@@ -301,8 +339,54 @@ impl Judge<'_> {
     }
 }
 
+/// Says where they are. Simulated servers and someone else's have none.
+fn save_logs(logs: &Logs, folder: &Path) -> Option<String> {
+    (!logs.is_empty()).then(|| match logs.save(folder) {
+        Ok(()) => format!("the servers' logs are in {}", folder.display()),
+        Err(error) => format!("cannot save the servers' logs in {}: {error}", folder.display()),
+    })
+}
+
 fn write(history: &History, file: File) -> io::Result<()> {
     let mut out = BufWriter::new(file);
     history.write(&mut out)?;
     out.flush()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn overloaded(nodes: usize) -> Judged {
+        let mut judged = Judged { nodes, was_overloaded: true, ..Judged::default() };
+        judged.report.inconclusive = Some("slow".to_owned());
+        judged
+    }
+
+    fn failed() -> Judged {
+        let mut judged = Judged::default();
+        judged.report.failure = Some(WorkloadFailure::default());
+        judged
+    }
+
+    /// Which round is repeated, and whether the run then fails or is inconclusive.
+    fn after(rounds: Vec<Judged>, alone: Judged) -> (Option<u64>, bool, bool) {
+        let mut results = Vec::from_iter((0..).zip(rounds.into_iter().map(Ok)));
+        let (mut repeated, mut totals) = (None, Totals::default());
+        repeat_alone(&mut results, |number| {
+            repeated = Some(number);
+            Ok(alone)
+        });
+        results.into_iter().for_each(|(number, judged)| totals.add(number, judged.unwrap()));
+        (repeated, totals.report.failure.is_some(), totals.report.inconclusive.is_some())
+    }
+
+    #[test]
+    fn smallest_overloaded_cluster_gets_its_verdict_alone() {
+        let passed = Judged::default;
+        assert_eq!(after(vec![overloaded(3), passed(), overloaded(2)], failed()), (Some(2), true, false));
+        assert_eq!(after(vec![passed(), overloaded(3)], passed()), (Some(1), false, false));
+        assert_eq!(after(vec![overloaded(3), overloaded(5)], passed()), (Some(0), false, true));
+        assert_eq!(after(vec![overloaded(3), failed()], passed()), (None, true, false));
+    }
 }

@@ -7,7 +7,7 @@ use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_proxy::Messages;
 
-use super::files::Interruption;
+use super::files::Files;
 use crate::faults::Injection;
 use crate::launch::scope::LaterSettings;
 use crate::nodes::Nodes;
@@ -73,16 +73,11 @@ impl Servers {
         Ok(has_exited)
     }
 
-    /// Changes the files of a node that is down.
-    pub(super) fn interrupt(
-        &mut self,
-        node: Node,
-        interrupt: Interruption,
-        rng: &mut fastrand::Rng,
-    ) -> std::io::Result<usize> {
+    /// A node's directory, until its next kill.
+    pub(super) fn files(&self, node: Node) -> Option<Box<dyn Files>> {
         match self {
-            Self::Launched(nodes) => interrupt(&nodes.directory(node), rng),
-            Self::Simulated(nodes) => nodes.disk(node).map_or(Ok(0), |disk| interrupt(disk, rng)),
+            Self::Launched(nodes) => Some(Box::new(nodes.directory(node).to_owned())),
+            Self::Simulated(nodes) => Some(Box::new(nodes.disk(node)?.clone())),
         }
     }
 

@@ -137,7 +137,7 @@ mod tests {
         let mut swaps = BTreeSet::new();
         for seed in 0..40 {
             let (scratch, rng) = (directory_with(&files), &mut Rng::with_seed(seed));
-            let directory = &scratch.path();
+            let directory = &scratch.path().to_owned();
             assert_eq!([(); 2].map(|()| interrupt(directory, rng).unwrap()), [1, 0]);
             let read = |path: &str| Files::read(directory, path).ok().flatten();
             assert!(files.iter().all(|(path, bytes)| read(path).unwrap() == *bytes));

@@ -1,12 +1,13 @@
-//! Leaves in a killed node's directory what it could have left there, had it died in the middle of a write.
+//! Finds a node's files. After a kill, leaves among them what it could have left, had it died in the middle of a write.
 
 pub(super) mod compaction;
 pub(super) mod torn;
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::PathBuf;
 
 use fastrand::Rng;
 use highwater_log::disk::{Disk, File, SimulatedDisk, join, read_whole};
@@ -30,7 +31,7 @@ pub(super) trait Files {
     fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
 }
 
-impl Files for &Path {
+impl Files for PathBuf {
     fn names(&self, path: &str) -> Option<Vec<String>> {
         // A link may lead out of the node's directory.
         let entries = fs::read_dir(self.join(path)).ok()?.flatten();
@@ -90,6 +91,22 @@ fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, 
 /// The base offset in the name of a segment of Kafka's.
 fn base_offset(name: &str) -> Option<u64> {
     name.strip_suffix(".log").filter(|base| base.len() == 20)?.parse().ok()
+}
+
+/// The zxid in the name of a log or snapshot of ZooKeeper's.
+fn zxid(name: &str, prefix: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_prefix(prefix)?, 16).ok()
+}
+
+/// The zxids of a server's snapshots, compressed or not. `None` if it has no log with ZooKeeper's name.
+pub(super) fn zookeeper_snapshots(files: &dyn Files) -> Option<BTreeSet<u64>> {
+    folders_with(files, |name| zxid(name, "log.").is_some()).first()?;
+    let names = folders_with(files, |name| name.starts_with("snapshot.")).into_iter().flat_map(|it| it.1);
+    Some(
+        names
+            .filter_map(|name| zxid(name.trim_end_matches(".gz").trim_end_matches(".snappy"), "snapshot."))
+            .collect(),
+    )
 }
 
 /// Writes these files into a new directory.

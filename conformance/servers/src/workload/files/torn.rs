@@ -9,7 +9,7 @@ use fastrand::Rng;
 use highwater_core::batch::BatchHeader;
 use highwater_log::disk::join;
 
-use super::{Files, base_offset, folders_with};
+use super::{Files, base_offset, folders_with, zxid};
 
 /// The magic number and version of ZooKeeper's log, and the size of its header.
 const ZOOKEEPER_MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
@@ -36,7 +36,7 @@ pub(in crate::workload) fn tear(files: &dyn Files, rng: &mut Rng) -> io::Result<
 
 /// The first offset or zxid in the name of a file of a log.
 fn place(name: &str) -> Option<u64> {
-    base_offset(name).or_else(|| u64::from_str_radix(name.strip_prefix("log.")?, 16).ok())
+    base_offset(name).or_else(|| zxid(name, "log."))
 }
 
 /// The next batch of a segment and its position. It is too short, or has its size and lacks its last bytes.
@@ -83,7 +83,10 @@ mod tests {
     fn torn<const N: usize>(seed: u64, files: [(&str, &[u8]); N]) -> (usize, [Vec<u8>; N]) {
         let scratch = directory_with(&files);
         let paths = files.map(|(name, _)| scratch.path().join(name));
-        (tear(&scratch.path(), &mut Rng::with_seed(seed)).unwrap(), paths.map(|path| fs::read(path).unwrap()))
+        (
+            tear(&scratch.path().to_owned(), &mut Rng::with_seed(seed)).unwrap(),
+            paths.map(|path| fs::read(path).unwrap()),
+        )
     }
 
     #[test]

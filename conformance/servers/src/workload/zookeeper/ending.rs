@@ -237,6 +237,8 @@ impl ZooKeeper {
         let znodes = self.read_trees(nemesis, &all).await?;
         self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
+            let taken = self.await_snapshots(nemesis).await?;
+            self.context.statuses.record_sequence("new-snapshots", taken.err());
             self.drop_busy_connections(nemesis).await?;
             self.fill_buffers(nemesis).await?;
             let committed = self.commit_at_once(nemesis).await?;

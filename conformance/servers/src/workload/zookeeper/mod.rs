@@ -18,6 +18,7 @@ mod rest;
 mod scripts;
 mod session;
 mod settings;
+mod snapshots;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

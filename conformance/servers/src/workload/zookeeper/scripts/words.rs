@@ -110,20 +110,25 @@ impl Script {
             client.ok("a request that is counted", request).await?;
         }
         let after = self.traffic(client).await?;
+        let lacks = |key: &str| End::Unsupported(format!("cons or srvr has no field {key}"));
         let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
         for (key, most) in [("recved", 3), ("sent", 3), ("Received", i64::MAX), ("Sent", i64::MAX)] {
             let growth =
                 count(&after, key).zip(count(&before, key)).map(|(now, then)| now.saturating_sub(then));
-            if let Some(growth) = growth.filter(|growth| !(3..=most).contains(growth)) {
+            let growth = growth.ok_or_else(|| lacks(key))?;
+            if !(3..=most).contains(&growth) {
                 return Ok(Some(format!("{key} grows by {growth} with 3 requests")));
             }
         }
         let (xid, zxid) = (format!("{:#x}", client.xid), format!("{:#x}", client.zxid));
         let last = [("queued", "0"), ("lop", "SETD"), ("lcxid", &xid), ("lzxid", &zxid)];
-        Ok(last.into_iter().find_map(|(key, expected)| {
-            let found = after.get(key).filter(|found| *found != expected)?;
-            Some(format!("{key} is {found} instead of {expected}"))
-        }))
+        for (key, expected) in last {
+            let found = after.get(key).ok_or_else(|| lacks(key))?;
+            if found != expected {
+                return Ok(Some(format!("{key} is {found} instead of {expected}")));
+            }
+        }
+        Ok(None)
     }
 
     /// How far `srvr`'s zxid, its node count and that of `mntr` are from what a client reads.
