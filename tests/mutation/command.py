@@ -24,7 +24,7 @@ from .sampled import build_servers, key
 from .server_judge import Run, ServerJudge
 from .subjects import REFERENCE, SERVERS, SUBJECTS, TIKV, Subject
 
-SERVER_OPTIONS = ("planted", "simulated", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
+SERVER_OPTIONS = ("planted", "simulated", "or_real", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
 # Twice the time that the default run may take.
 LIMIT_SECONDS = 600
 # How long a simulated cluster gets faults.
@@ -63,6 +63,7 @@ def parse() -> argparse.Namespace:
     server = parser.add_argument_group("for broker and coordination").add_argument
     server("--planted", action="store_true", help="the planted bugs instead of the mechanical mutants")
     server("--simulated", action="store_true", help="run the workload on simulated servers: quicker, and repeatable")
+    server("--or-real", action="store_true", help="where the simulation hangs or does not reach a mutant, play one cluster of real processes")
     server("--clusters", type=positive, metavar="N", help="how many are simulated (default: for as much time under faults as a real run has on two cores)")
     server("--parts", type=words, metavar="CASE,…", help="only these cases or parts of the suite, such as workload")
     server("--launch", type=Path, metavar="FILE", help="instead of the subject's file in conformance/launch")
@@ -82,8 +83,8 @@ def parse() -> argparse.Namespace:
     elif arguments.simulated:
         if arguments.command or arguments.launch:
             parser.error("--simulated builds the suite with the mutants; remove --command and --launch")
-    elif arguments.clusters:
-        parser.error("--clusters: add --simulated")
+    elif arguments.clusters or arguments.or_real:
+        parser.error("--clusters and --or-real: add --simulated")
     if arguments.show and len(arguments.only or []) != 1:
         parser.error("--show: name one mutant with --only")
     if arguments.seeds and arguments.subject != REFERENCE.name:
@@ -160,8 +161,10 @@ def judge_for(work: Work, subject: Subject, arguments: argparse.Namespace) -> Re
     if arguments.simulated:
         options.append(f"--workload-time={CLUSTER_SECONDS * (arguments.clusters or subject.clusters)}s")
     options += [*(arguments.suite_options or []), *(arguments.parts or ([subject.workload] if arguments.simulated else []))]
-    launch = None if arguments.simulated else arguments.launch or ROOT / "conformance/launch" / subject.launch
-    return ServerJudge(work, subject, Run(launch, options, arguments.limit or LIMIT_SECONDS))
+    launch = arguments.launch or ROOT / "conformance/launch" / subject.launch
+    one_cluster = [f"--seed={arguments.seed}", "--threads=1", f"--workload-time={CLUSTER_SECONDS}s", subject.workload]
+    real = ServerJudge(work, subject, Run(launch, one_cluster, LIMIT_SECONDS)) if arguments.or_real else None
+    return ServerJudge(work, subject, Run(None if arguments.simulated else launch, options, arguments.limit or LIMIT_SECONDS), real)
 
 
 def score(arguments: argparse.Namespace) -> bool:

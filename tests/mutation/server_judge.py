@@ -7,7 +7,7 @@ import resource
 import tempfile
 import threading
 import time
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -79,10 +79,11 @@ def mutated_launch(launch: Path, servers: Path, variables: dict[str, str]) -> st
 
 
 class ServerJudge(Results):
-    def __init__(self, work: Work, subject: Subject, run: Run) -> None:
-        self.work, self.subject, self.run = work, subject, run
+    def __init__(self, work: Work, subject: Subject, run: Run, real: "ServerJudge | None" = None) -> None:
+        """`real` judges the mutants on which a simulation gives no verdict."""
+        self.work, self.subject, self.run, self.real = work, subject, run, real
         text = mutated_launch(run.launch, work.servers, {}) if run.launch else ""
-        asked = hashlib.sha256(repr((text, run.words, run.limit_seconds)).encode()).hexdigest()[:8]
+        asked = hashlib.sha256(repr((text, run.words, run.limit_seconds, bool(real))).encode()).hexdigest()[:8]
         super().__init__(work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{asked}")
         self.measuring = threading.Lock()
         self.false_alarm: Failure | None = None
@@ -144,6 +145,11 @@ class ServerJudge(Results):
 
     def decide(self, mutant: Mutant) -> Result:
         # A planted bug may need a fault that the baseline happened not to draw.
-        if not mutant.planted and mutant.function not in self.baseline():
-            return Result("unreached")
-        return self.play(str(mutant.number), {self.subject.variable: str(mutant.number)})
+        is_reached = mutant.planted or mutant.function in self.baseline()
+        result = self.play(str(mutant.number), {self.subject.variable: str(mutant.number)}) if is_reached else Result("unreached")
+        # A server that spins or aborts takes the simulation with it, and some code runs only with real files and sockets.
+        if self.real and result.outcome in ("inconclusive", "unreached"):
+            self.real.prepare()
+            if (real := self.real.judge(mutant)).outcome != "unreached":
+                return replace(real, stage=f"{real.stage} on real processes".strip())
+        return result
