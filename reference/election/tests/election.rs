@@ -84,6 +84,7 @@ async fn leader_whose_session_ends_meanwhile_gives_way_to_the_next() {
     // A server closes the connection of a session that it ends, so a leadership always ends in doubt first.
     task.abort();
     assert_eq!(in_time(leadership.ended()).await, Ended::Doubt);
+    assert!(!leadership.holds());
     drop(leadership);
     assert!(waits(&mut second).await);
     in_time(end(client.session().clone())).await;
