@@ -6,6 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_conformance_history::operation::{Action, Fault, Node, Outcome, Protocol};
 use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{self, Capability};
 use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
@@ -39,6 +40,7 @@ pub(super) struct Nemesis<'a, T> {
     nodes: Option<Servers>,
     can: BTreeSet<Capability>,
     goes_on: &'a dyn Fn() -> bool,
+    pub(super) observer: &'a dyn WorkloadObserver,
     /// When the round ends in any case.
     end: Instant,
     down: BTreeSet<Node>,
@@ -57,6 +59,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         mut nodes: Option<Servers>,
         can: BTreeSet<Capability>,
         goes_on: &'a dyn Fn() -> bool,
+        observer: &'a dyn WorkloadObserver,
         end: Instant,
     ) -> Self {
         nodes.iter_mut().filter_map(Servers::launched).for_each(Nodes::trust_cuts);
@@ -68,6 +71,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             nodes,
             can,
             goes_on,
+            observer,
             end,
             down: BTreeSet::new(),
             paused: BTreeSet::new(),

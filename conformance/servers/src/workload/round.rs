@@ -9,6 +9,7 @@ use fastrand::Rng;
 use highwater_client::Connector;
 use highwater_conformance_history::operation::{Node, Protocol, Time};
 use highwater_conformance_history::{Anomaly, History};
+use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
 use highwater_proxy::Violation;
@@ -90,6 +91,7 @@ struct Cluster {
 pub(super) fn play<W: Workload>(
     clusters: &Clusters,
     round: Round<'_>,
+    observer: &dyn WorkloadObserver,
     goes_on: &dyn Fn() -> bool,
 ) -> Result<Played, Fault> {
     let (mut rng, statuses) = (Rng::with_seed(round.seed), Statuses::default());
@@ -159,6 +161,7 @@ pub(super) fn play<W: Workload>(
         nodes,
         can,
         goes_on,
+        observer,
         Instant::now() + round.time + OVERTIME * round.slowdown,
     );
     let (mut inconclusive, mut was_overloaded) = (None, false);

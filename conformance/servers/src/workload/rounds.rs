@@ -99,7 +99,8 @@ pub(super) fn run<W: Workload>(
         while let Some(number) = Some(next.fetch_add(1, Relaxed)).filter(|number| goes_on(*number)) {
             request.observer.progress(&format!("cluster {} of {count}", number + 1));
             let seed = request.seed.wrapping_add(number);
-            let played = round::play::<W>(clusters, Round { seed, ..round }, &|| goes_on(number));
+            let played =
+                round::play::<W>(clusters, Round { seed, ..round }, request.observer, &|| goes_on(number));
             if is_simulated && number >= end.load(Relaxed) {
                 break;
             }
@@ -128,7 +129,9 @@ pub(super) fn run<W: Workload>(
         repeat_alone(&mut results, |number| {
             request.observer.progress(&format!("cluster {} of {count}, alone", number + 1));
             let seed = request.seed.wrapping_add(number);
-            let played = round::play::<W>(clusters, Round { seed, ..round }, &|| request.observer.goes_on())?;
+            let played = round::play::<W>(clusters, Round { seed, ..round }, request.observer, &|| {
+                request.observer.goes_on()
+            })?;
             Ok(judge(seed).check(played))
         });
     }

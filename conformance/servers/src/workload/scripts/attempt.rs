@@ -21,6 +21,9 @@ const RETRY: Duration = Duration::from_millis(100);
 /// After this time the servers have finished what a script set going.
 const SETTLING: Duration = Duration::from_millis(500);
 
+/// No timeout of a server is this short.
+const PROMPT: Duration = Duration::from_millis(500);
+
 /// How the wait for a response ends, in [`Attempt::note_wait`].
 const NO_RESPONSE: &str = ": no response";
 
@@ -100,6 +103,9 @@ pub(super) struct Progress {
     /// The stage that the script is in, or waits for.
     pub(super) stage: Stage,
     pub(super) waits_for: String,
+    waits_since: Option<Instant>,
+    /// Whether it failed because a server closed a connection.
+    pub(super) was_disconnected: bool,
     /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
     pub(super) is_disturbed: bool,
     /// Whether its wrong response is a violation without being repeated.
@@ -124,8 +130,10 @@ impl Progress {
         self.is_disturbed |= self.has_roles;
     }
 
-    pub(super) fn given_up(&self) -> End {
-        End::Wrong { step: "an unplanned election ended a wait".to_owned(), found: self.waits_for.clone() }
+    /// An end that does not count as a failure.
+    pub(super) fn given_up(&mut self, cause: &str) -> End {
+        self.is_disturbed = true;
+        End::Wrong { step: format!("{cause} ended a wait"), found: self.waits_for.clone() }
     }
 }
 
@@ -266,6 +274,13 @@ impl Attempt {
         lock(&self.progress).is_disturbed = true;
     }
 
+    /// An election closes connections too, so this failure counts only if each attempt has it at the same step.
+    pub(in crate::workload) fn note_disconnection(&self) {
+        let mut progress = lock(&self.progress);
+        progress.was_disconnected = true;
+        progress.is_disturbed |= progress.waits_since.is_none_or(|since| since.elapsed() > PROMPT);
+    }
+
     /// Like [`same`], for acknowledged data, which no election or delay may change. One difference is a violation.
     pub(in crate::workload) fn same_data<T: PartialEq + Debug>(
         &self,
@@ -300,7 +315,7 @@ impl Attempt {
         if progress.end.is_some() {
             return Err(End::Stalled);
         }
-        progress.waits_for = what;
+        (progress.waits_for, progress.waits_since) = (what, Some(Instant::now()));
         Ok(())
     }
 }
@@ -422,6 +437,17 @@ mod tests {
         let Err(End::Wrong { step, found }) = attempt.run(script).await else { panic!("it must fail") };
         assert_eq!(step, "after Metadata for a topic");
         assert!(found.contains("the len is 0"), "{found}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_prompt_disconnection_can_count() {
+        for (wait, is_excused) in [(PROMPT / 2, false), (PROMPT * 2, true)] {
+            let attempt = attempt();
+            attempt.note_wait(String::new()).unwrap();
+            sleep(wait).await;
+            attempt.note_disconnection();
+            assert_eq!(lock(&attempt.progress).is_disturbed, is_excused);
+        }
     }
 
     #[test]

@@ -75,6 +75,8 @@ struct Pending<S> {
     progress: Arc<Mutex<Progress>>,
     /// The step of each wrong response so far.
     wrong: Vec<String>,
+    /// Likewise for the connections that a server closed.
+    disconnections: Vec<String>,
     waits_in_vain: usize,
     /// How its last attempt failed.
     last: Option<String>,
@@ -89,6 +91,7 @@ fn new<S>(&(name, requirement, body): &(&str, Requirement, Body<S>)) -> Pending<
         body,
         progress: Arc::default(),
         wrong: Vec::new(),
+        disconnections: Vec::new(),
         waits_in_vain: 0,
         last: None,
         suspects: Vec::new(),
@@ -116,6 +119,7 @@ async fn judge<W: Scripted>(
     nemesis: &mut Nemesis<'_, W::Op>,
 ) -> Result<(), Stop> {
     let statuses = &workload.context().statuses;
+    let (mut may_hurry, mut has_stalled) = (true, false);
     for attempt in 1..=ATTEMPTS_MAX {
         let judged = all.len();
         let mut companions: Vec<_> = all.iter().flat_map(|one| one.suspects.clone()).collect();
@@ -124,7 +128,7 @@ async fn judge<W: Scripted>(
         }
         companions.retain(|name| all.iter().all(|one| one.name != *name));
         all.extend(W::SCRIPTS.iter().map(new).filter(|one| companions.contains(&one.name)));
-        stages::play(workload, nemesis, &mut all, attempt).await?;
+        stages::play(workload, nemesis, &mut all, attempt, may_hurry).await?;
         all.truncate(judged);
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
@@ -149,7 +153,12 @@ async fn judge<W: Scripted>(
                     continue;
                 }
                 Some(Err(End::Wrong { step, found })) => {
-                    script.wrong.extend((!progress.is_disturbed).then(|| step.clone()));
+                    let steps = if progress.was_disconnected {
+                        &mut script.disconnections
+                    } else {
+                        &mut script.wrong
+                    };
+                    steps.extend((!progress.is_disturbed).then(|| step.clone()));
                     format!("{step}: {found}")
                 }
                 Some(Err(End::Stalled)) | None => {
@@ -162,10 +171,18 @@ async fn judge<W: Scripted>(
                 script.name,
                 progress.stage.words()
             );
-            let repeats = script.waits_in_vain == WAITS_IN_VAIN || is_violation(&script.wrong);
+            let stalls = script.waits_in_vain == WAITS_IN_VAIN;
+            let repeats = stalls
+                || is_violation(&script.wrong)
+                || repeats_of_last(&script.disconnections) == ATTEMPTS_MAX;
             // The others go on, since the user may have accepted this failure.
             match progress.is_conclusive || repeats {
+                true if stalls && nemesis.observer.is_known(script.requirement.0, &found) => {
+                    statuses.record_script(&script.name, None);
+                    may_hurry = false;
+                }
                 true => {
+                    has_stalled |= stalls;
                     statuses.record_script(&script.name, None);
                     let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
                     statuses.violate_at(script.requirement, found, time);
@@ -177,6 +194,10 @@ async fn judge<W: Scripted>(
                 }
             }
         }
+        // The run has failed, and each further wait in vain would take minutes.
+        for script in all.extract_if(.., |it| has_stalled && it.wrong.is_empty()) {
+            statuses.record_script(&script.name, Some("another script has waited in vain".into()));
+        }
         if all.is_empty() {
             return Ok(());
         }
@@ -187,8 +208,11 @@ async fn judge<W: Scripted>(
 
 /// Whether wrong responses at these steps, of which the last is new, are too many for chance.
 pub(super) fn is_violation(wrong: &[String]) -> bool {
-    let repeats = wrong.iter().filter(|step| Some(*step) == wrong.last()).count();
-    repeats == WRONG_AT_ONE_STEP || wrong.len() == WRONG_AT_ANY_STEP
+    repeats_of_last(wrong) == WRONG_AT_ONE_STEP || wrong.len() == WRONG_AT_ANY_STEP
+}
+
+fn repeats_of_last(steps: &[String]) -> usize {
+    steps.iter().filter(|step| Some(*step) == steps.last()).count()
 }
 
 /// On a busy machine dozens of scripts need a second attempt. Only the first few keep their lines.

@@ -18,6 +18,10 @@ use crate::workload::{Nemesis, RECOVERS, Stop};
 /// How long scripts may go on after an unplanned election. What they wait for may never come.
 const AFTER_ELECTION: Duration = Duration::from_secs(10);
 
+/// How long the later stages may take, once a script has waited in vain. A server that stalls scripts in each stage would
+/// otherwise use up the round's time before any has failed twice.
+const AFTER_STALL: Duration = Duration::from_secs(15);
+
 /// How long a stage waits for the cleanup after a script that has failed.
 const CLEANUP: Duration = Duration::from_secs(3);
 
@@ -27,6 +31,9 @@ struct Stages<'a, 'n, W: Scripted> {
     all: &'a [Pending<W::Script>],
     stage: watch::Sender<Stage>,
     has_had_election: bool,
+    /// Whether a wait in vain shortens the later stages, and whether one has.
+    may_hurry: bool,
+    hurries: bool,
 }
 
 pub(super) async fn play<W: Scripted>(
@@ -34,10 +41,12 @@ pub(super) async fn play<W: Scripted>(
     nemesis: &mut Nemesis<'_, W::Op>,
     all: &mut [Pending<W::Script>],
     number: usize,
+    may_hurry: bool,
 ) -> Result<(), Stop> {
     all.iter_mut().for_each(|one| one.progress = Arc::default());
     let stage = watch::Sender::new(Stage::Healthy);
-    let mut stages = Stages { workload, nemesis, all, stage, has_had_election: false };
+    let mut stages =
+        Stages { workload, nemesis, all, stage, has_had_election: false, may_hurry, hurries: false };
     stages.restore_leaders().await?;
     let (context, roles, lost) = (workload.context(), stages.roles(), Arc::new(OnceLock::new()));
     let peer = |one: &Pending<W::Script>| Peer {
@@ -208,14 +217,22 @@ impl<W: Scripted> Stages<'_, '_, W> {
             if *has_had_election {
                 all.iter().for_each(|one| lock(&one.progress).note_election());
                 if began.elapsed() > AFTER_ELECTION * workload.context().slowdown {
-                    end_within(all, stage, |progress| progress.has_roles.then(|| progress.given_up()));
+                    end_within(all, stage, |progress| {
+                        progress.has_roles.then(|| progress.given_up("an unplanned election"))
+                    });
                 }
+            }
+            if self.hurries && began.elapsed() > AFTER_STALL * workload.context().slowdown {
+                end_within(all, stage, |progress| Some(progress.given_up("another script's wait in vain")));
             }
             let busy = all.iter().find(|one| lock(&one.progress).is_within(stage));
             busy.map_or(Ok(()), |one| Err(format!("{}: {}", one.name, lock(&one.progress).waits_for)))
         };
         match self.nemesis.require_within(W::PATIENCE, RECOVERS, "the scripts", are_done).await {
-            Err(Stop::Violated(RECOVERS, _)) => end_within(all, stage, |_| Some(End::Stalled)),
+            Err(Stop::Violated(RECOVERS, _)) => {
+                end_within(all, stage, |_| Some(End::Stalled));
+                self.hurries = self.may_hurry;
+            }
             result => result?,
         }
         Ok(())
@@ -223,8 +240,8 @@ impl<W: Scripted> Stages<'_, '_, W> {
 }
 
 /// Ends the scripts that are in this stage or wait for it, if `why` has a reason.
-fn end_within<S>(all: &[Pending<S>], stage: Stage, why: impl Fn(&Progress) -> Option<End>) {
+fn end_within<S>(all: &[Pending<S>], stage: Stage, why: impl Fn(&mut Progress) -> Option<End>) {
     for mut progress in all.iter().map(|one| lock(&one.progress)).filter(|it| it.is_within(stage)) {
-        progress.end = why(&progress).map(Err);
+        progress.end = why(&mut progress).map(Err);
     }
 }

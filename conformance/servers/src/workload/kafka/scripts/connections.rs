@@ -12,10 +12,14 @@ use super::script::{LONG_MS, Script};
 use crate::workload::kafka::client::Failure;
 use crate::workload::scripts::{End, Step, eventually, same};
 
-/// The end after a request that cannot be retried. It does not count as a violation.
+/// The end after a request that cannot be retried. It is no wrong response by itself.
 pub(super) fn interrupted(s: &Script, failure: impl Into<Failure>) -> End {
-    s.attempt.disturb();
-    End::Wrong { step: "requests on one connection".to_owned(), found: failure.into().to_string() }
+    let failure = failure.into();
+    match failure {
+        Failure::NoResponse(_) => s.attempt.note_disconnection(),
+        _ => s.attempt.disturb(),
+    }
+    End::Wrong { step: "requests on one connection".to_owned(), found: failure.to_string() }
 }
 
 /// Writes behind a fetch that waits keep their order. One with acks=0 gets no response, and closes its connection if it fails.

@@ -27,7 +27,7 @@ impl Admin {
     /// NOT_CONTROLLER is the response under test, so nothing is retried.
     async fn gets<R: Request>(&mut self, step: &str, request: R, expected: ErrorCode) -> Step<R::Part> {
         let Some((code, part)) = self.s.once(self.node, request, LONG_MS).await? else {
-            self.s.attempt.disturb();
+            self.s.attempt.note_disconnection();
             return Err(wrong(step, &"no response", &"a response"));
         };
         same_code(R::API_KEY, step, code, expected).map(|()| part)

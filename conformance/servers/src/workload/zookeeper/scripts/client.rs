@@ -150,10 +150,14 @@ impl Client {
         ConnectRequest { session_id, password, ..new_session() }
     }
 
-    /// A server that loses its leader closes all connections, so that is no wrong response.
-    fn fail(&self, step: &str, broken: Broken) -> End {
-        if !matches!(broken, Broken::Invalid(_)) {
-            self.attempt.disturb();
+    /// A server that loses its leader closes all connections, so that is no wrong response by itself.
+    pub(super) fn fail(&self, step: &str, broken: Broken) -> End {
+        // On a slow machine, a shorter session may expire before the same step each time.
+        const LASTING_MS: i32 = 10_000;
+        match broken {
+            Broken::Invalid(_) => {}
+            Broken::Closed(_) if self.session.timeout >= LASTING_MS => self.attempt.note_disconnection(),
+            Broken::Closed(_) | Broken::TimedOut => self.attempt.disturb(),
         }
         wrong(step, &broken, &"a response")
     }

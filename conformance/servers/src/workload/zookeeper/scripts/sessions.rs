@@ -4,7 +4,7 @@ use highwater_jute::connect::{ConnectRequest, RequestHeader};
 use highwater_jute::{CreateMode, OpCode, Record, Request};
 
 use super::client::{OK, Script, create, create_as, delete, exists, new_session, on, reading, set};
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 use crate::workload::zookeeper::codec::error_name;
 use crate::workload::zookeeper::connection::frame;
 
@@ -82,10 +82,7 @@ pub(super) async fn invalid_frames(s: &mut Script) -> Step {
                 let found = header.map(|it| (it.xid, error_name(it.err)));
                 same(step, found, error.map(|error| (77, error.to_owned())))?;
             }
-            Err(broken) => {
-                s.attempt.disturb();
-                return Err(wrong(step, &broken, &error));
-            }
+            Err(broken) => return Err(client.fail(step, broken)),
         }
         if closes {
             eventually!(
