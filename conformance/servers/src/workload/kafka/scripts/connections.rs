@@ -29,8 +29,8 @@ pub(super) async fn pipelining(s: &mut Script) -> Step {
     s.append(s.produce_one("0"), 0).await?;
     let (leader, _) = s.partition.known_leader(&s.client).map_err(|it| interrupted(s, it))?;
     let wait = Duration::from_millis(LONG_MS as u64);
+    let connection = s.client.connect(leader).await.map_err(|it| interrupted(s, it))?;
     let pipeline = async {
-        let connection = s.client.connect(leader).await?;
         let request = FetchRequest { max_wait_ms: 300, min_bytes: 1 << 20, ..s.fetch(1) };
         let (fetch, mut writes) = (connection.submit(&request, BY_NAME).await?, Vec::new());
         for (offset, acks) in (1..=WRITES).zip([1, 0, 0, 1, ALL].into_iter().cycle()) {
@@ -51,7 +51,12 @@ pub(super) async fn pipelining(s: &mut Script) -> Step {
         }
         Ok::<_, Failure>(offsets)
     };
-    for (found, expected) in pipeline.await.map_err(|it| interrupted(s, it))? {
+    // An election gives an error code. It neither ends a client's connection nor mixes up its responses.
+    let offsets = pipeline.await.map_err(|failure| match failure {
+        Failure::Code(_) => interrupted(s, failure),
+        _ => End::Wrong { step: "pipelined writes".to_owned(), found: failure.to_string() },
+    })?;
+    for (found, expected) in offsets {
         same("the offset of a pipelined write", found, expected)?;
     }
     let keys: Vec<_> = (0..=WRITES).map(|offset| offset.to_string()).collect();
