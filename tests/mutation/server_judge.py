@@ -67,9 +67,8 @@ def verdict(ended: Ended, seconds: float, is_simulated: bool) -> Result:
     return Result("survived", seconds=seconds) if ended.code == 0 else Result("inconclusive", "", "nothing was played", seconds=seconds)
 
 
-def mutated_launch(launch: Path, servers: Path, variables: dict[str, str]) -> str:
+def mutated_launch(launch: Path, text: str, servers: Path, variables: dict[str, str]) -> str:
     """The text of a launch file, with the mutated program as its node. Only the node gets the variables."""
-    text = launch.read_text()
     if text.count(COMMAND) != 1:
         raise Failure(f"{launch}: expected one line that starts with {COMMAND}")
     # `highwater` raises its own limit on open files.
@@ -82,7 +81,9 @@ class ServerJudge(Results):
     def __init__(self, work: Work, subject: Subject, run: Run, real: "ServerJudge | None" = None) -> None:
         """`real` judges the mutants on which a simulation gives no verdict."""
         self.work, self.subject, self.run, self.real = work, subject, run, real
-        text = mutated_launch(run.launch, work.servers, {}) if run.launch else ""
+        # Read once: after an edit that the suite refuses, every mutant would count as killed.
+        self.launch_text = run.launch.read_text() if run.launch else ""
+        text = mutated_launch(run.launch, self.launch_text, work.servers, {}) if run.launch else ""
         asked = hashlib.sha256(repr((text, run.words, run.limit_seconds, bool(real))).encode()).hexdigest()[:8]
         super().__init__(work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{asked}")
         self.measuring = threading.Lock()
@@ -95,7 +96,7 @@ class ServerJudge(Results):
         if not self.run.launch:
             return watch([*LIMITED, *suite, "--target=reference", "--threads=1"], variables | own, LOAD_MAX * limit, limit, scratch, not scratch)
         launch = self.folder / f"{name}.toml"
-        launch.write_text(mutated_launch(self.run.launch, self.work.servers, variables))
+        launch.write_text(mutated_launch(self.run.launch, self.launch_text, self.work.servers, variables))
         return watch(isolated([*suite, f"--target=launch:{launch}"]), own, limit, None, scratch, not scratch)
 
     def play(self, name: str, variables: dict[str, str]) -> Result:
