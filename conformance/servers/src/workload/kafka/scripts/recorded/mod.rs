@@ -19,7 +19,7 @@ use super::releases::Advertised;
 use super::script::{LONG_MS, Script, needs};
 use crate::workload::kafka::settings::CONSUMER_SESSION;
 use crate::workload::recorder::lock;
-use crate::workload::scripts::{End, Stage, Step, together};
+use crate::workload::scripts::{End, PASSED_LATER, Stage, Step, together};
 use placeholders::Placeholders;
 use player::{Pace, Player};
 use recording::{Recording, Sequence};
@@ -65,11 +65,13 @@ struct Replay {
     recording: &'static Recording,
     advertised: Advertised,
     placeholders: Placeholders,
-    /// The indexes of the sequences that have not begun. The last is next.
+    /// The indexes of its sequences. The last begins first.
+    share: Vec<usize>,
+    /// Those that have not begun.
     left: Mutex<Vec<usize>>,
     /// Those that go on after the restart.
     unfinished: Mutex<Vec<(usize, Player)>>,
-    /// The one with the lowest index is reported, so that each attempt reports the same.
+    /// The one that began first is reported, so that each attempt reports the same.
     failures: Mutex<BTreeMap<usize, End>>,
 }
 
@@ -87,10 +89,10 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
             .push((format!("$topic{number}"), hex::encode(topic.partition.id.0.to_be_bytes()).into()));
     }
     let (advertised, shared) = (s.advertised().await?, Arc::clone(&s.client.shared));
-    let share = ((shared.context.seed % SHARES as u64) as usize..recording.len()).step_by(SHARES);
-    let left = share.rev().filter(|index| !lock(&shared.replayed).contains(&(recording.subject, *index)));
-    let (left, (unfinished, failures)) = (Mutex::new(left.collect()), Default::default());
-    let replay = Replay { recording, advertised, placeholders, left, unfinished, failures };
+    let mut share = share(shared.context.seed, recording.len());
+    share.retain(|index| !lock(&shared.replayed).contains(&(recording.subject, *index)));
+    let (left, (unfinished, failures)) = (Mutex::new(share.clone()), Default::default());
+    let replay = Replay { recording, advertised, placeholders, share, left, unfinished, failures };
 
     s.await_stage(Stage::Busy).await?;
     let end = Instant::now() + TIME * shared.context.slowdown;
@@ -104,12 +106,21 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
     s.await_stage(Stage::Restarted).await?;
     let unfinished = std::mem::take(&mut *lock(&replay.unfinished));
     together(unfinished.into_iter().map(|(index, player)| replay.resume(index, player)).collect()).await?;
-    replay.first_failure()
+    replay.first_failure()?;
+    let has_played = lock(&shared.replayed).iter().any(|(subject, _)| *subject == recording.subject);
+    needs(has_played, "recorded versions of its APIs")
+}
+
+/// The indexes of a seed's sequences. The next seed with this share begins at its other end, since a slow cluster plays only a part.
+fn share(seed: u64, count: usize) -> Vec<usize> {
+    let share = ((seed % SHARES as u64) as usize..count).step_by(SHARES);
+    if (seed / SHARES as u64).is_multiple_of(2) { share.rev().collect() } else { share.collect() }
 }
 
 impl Replay {
     fn first_failure(&self) -> Step {
-        lock(&self.failures).pop_first().map_or(Ok(()), |(_, end)| Err(end))
+        let mut failures = lock(&self.failures);
+        self.share.iter().rev().find_map(|index| failures.remove(index)).map_or(Ok(()), Err)
     }
 
     fn next(&self, end: Instant) -> Option<usize> {
@@ -156,7 +167,16 @@ impl Replay {
             let script = Script { topics: Arc::default(), ..s.other(&format!("{}-{run}", sequence.seed)) };
             let mut player = Player::new(script, &self.recording.layouts, self.placeholders.clone());
             match player.play(sequence, 0..sequence.restart, pace).await {
-                Ok(()) => return Ok(player),
+                Ok(()) => {
+                    if let End::Wrong { step, found } = last {
+                        let note = format!(
+                            "{PASSED_LATER}in the recording of {}, {step}: {found}",
+                            self.recording.subject
+                        );
+                        s.client.shared.context.statuses.note(note);
+                    }
+                    return Ok(player);
+                }
                 Err(end) => last = end,
             }
             player.script.delete_own_topics().await;
@@ -178,5 +198,16 @@ impl Replay {
     async fn pass(&self, index: usize, player: Player) {
         lock(&player.script.client.shared.replayed).insert((self.recording.subject, index));
         player.script.delete_own_topics().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn six_clusters_that_play_half_of_their_shares_play_everything() {
+        let played = (1..=6).flat_map(|seed| share(seed, 60).split_off(10));
+        assert_eq!(crate::workload::scripts::sorted(played), Vec::from_iter(0..60));
     }
 }
