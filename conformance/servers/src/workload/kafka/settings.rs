@@ -26,10 +26,14 @@ pub(super) const FETCH_BYTES: &str = "fetch.max.bytes";
 pub(super) const PAGE_SIZE: &str = "max.request.partition.size.limit";
 pub(super) const REQUEST_BYTES: &str = "socket.request.max.bytes";
 pub(super) const DEDUPE_BYTES: &str = "log.cleaner.dedupe.buffer.size";
+pub(super) const SNAPSHOT_BYTES: &str = "metadata.log.max.record.bytes.between.snapshots";
+
+/// No round writes this much metadata.
+pub(super) const USUAL_SNAPSHOT_BYTES: u32 = 20 << 20;
 
 pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str, String)> {
     // With frequent snapshots a node that returns seldom truncates or replays its metadata log, so each run has both kinds.
-    let snapshot_bytes = [4096, 1024, 20 << 20][(seed % 3) as usize];
+    let snapshot_bytes = [4096, 1024, USUAL_SNAPSHOT_BYTES][(seed % 3) as usize];
     let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
     let mut all = vec![
         ("offsets.topic.num.partitions", "3".to_owned()),
@@ -61,7 +65,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
         ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
         ("replica.fetch.max.bytes", one_of(&[768, 4096, 1 << 20])),
-        ("metadata.log.max.record.bytes.between.snapshots", snapshot_bytes.to_string()),
+        (SNAPSHOT_BYTES, snapshot_bytes.to_string()),
         ("metadata.log.segment.ms", "5000".to_owned()),
         ("metadata.max.retention.ms", "5000".to_owned()),
         ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),

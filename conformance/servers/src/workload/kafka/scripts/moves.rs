@@ -5,8 +5,9 @@ use highwater_wire::messages::ProduceRequest;
 
 use super::script::Script;
 use super::topics::{PREFERRED, UNKNOWN_BROKER};
+use crate::workload::kafka::settings::{SNAPSHOT_BYTES, USUAL_SNAPSHOT_BYTES};
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms};
 
 /// Kafka forgets after ten seconds what it has sent.
 const QUOTA_WINDOW_MS: u64 = 9000;
@@ -77,6 +78,11 @@ pub(super) async fn shrinking_move(s: &mut Script) -> Step {
     same("the number of moves", s.reassignments().await?.len(), 1)?;
     s.await_stage(Stage::Rejoined).await?;
     s.await_isr(&[spare, lagging]).await?;
+    // A broker of Kafka's that catches up from a snapshot keeps the log.
+    let settings = &s.client.shared.context.settings;
+    if settings.get(SNAPSHOT_BYTES).is_some_and(|bytes| bytes.parse() != Ok(USUAL_SNAPSHOT_BYTES)) {
+        return Err(End::NotDrawn("rare snapshots"));
+    }
     eventually!(
         s,
         "the logs of a replica that was removed while it was cut off",
