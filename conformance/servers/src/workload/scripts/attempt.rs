@@ -37,7 +37,7 @@ pub(in crate::workload) enum Stage {
     Healthy,
     /// Still no fault. It is for thousands of requests, which would make the other scripts miss their timeouts.
     Busy,
-    /// Still no fault, and each script has ended or waits for a later stage.
+    /// Still no fault, and most scripts have ended or wait for a later stage. So it suits short timeouts.
     Quiet,
     /// [`Roles::lagging`] runs, but its leaders do not hear it.
     Lagging,

@@ -428,6 +428,7 @@ pub(super) async fn subscriptions(s: &mut Script) -> Step {
 /// The rebalance timeout removes a member only if it has not revoked, also at the next coordinator.
 pub(super) async fn revocation_timeout(s: &mut Script) -> Step {
     s.create_consumer_group(2).await?;
+    s.await_stage(Stage::Quiet).await?;
     let [mut slow, mut other] = ["a", "b"].map(|id| Consumer::new(s, id));
     slow.join.rebalance_timeout_ms = SHORT_MS.into();
     s.settle(&mut [&mut slow], &[2]).await?;

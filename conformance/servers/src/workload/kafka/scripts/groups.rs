@@ -352,6 +352,7 @@ pub(super) async fn static_member(s: &mut Script) -> Step {
 /// A dynamic member that does not rejoin is removed long before its session ends. A static one stays, until it misses its SyncGroup.
 pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
     s.create_group(1).await?;
+    s.await_stage(Stage::Quiet).await?;
     let [mut lasting, mut dynamic, mut new] = [Some("instance"), None, None].map(|instance| {
         let mut member = Member::new(s, instance);
         member.join.rebalance_timeout_ms = SHORT_MS.into();
@@ -379,6 +380,7 @@ pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
 /// A session does not end while its member waits for a rebalance, but does so afterwards.
 pub(super) async fn session_timeout(s: &mut Script) -> Step {
     s.create_group(1).await?;
+    s.await_stage(Stage::Quiet).await?;
     let (mut lasting, mut silent) = (Member::new(s, None), Member::second(s));
     lasting.join_alone(s).await?;
     lasting.join_with(s, &mut silent, 0).await?;

@@ -442,6 +442,7 @@ pub(super) async fn transaction_timeout(s: &mut Script) -> Step {
     let mut producer = Producer::new(s, false, SHORT_MS.into()).await?;
     s.create_partitions(1).await?;
     s.offset(LATEST).await?;
+    s.await_stage(Stage::Quiet).await?;
     for _ in 0..3 {
         s.attempt.set_deadline(SHORT_MS.into());
         producer.write(s, "a").await?;
