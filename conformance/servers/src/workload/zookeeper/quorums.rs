@@ -187,8 +187,7 @@ impl ZooKeeper {
             let leader = self.leader_of(quorum).await?;
             self.write_batches(leader, &mut batches).await?;
             for &node in quorum.iter().filter(|node| **node != leader).chain([&leader]) {
-                // ZooKeeper's leader reports the start of its epoch as a zxid, which no follower has before the first write.
-                if self.session.last_zxid as u32 == 0 {
+                if self.is_ahead_of_followers() {
                     self.write_batches(leader, &mut 1).await?;
                 }
                 if let Err(why) = self.session.call_on(node, vec![sync(), self.requests.markers()]).await {
@@ -203,6 +202,11 @@ impl ZooKeeper {
             Ok(leader)
         };
         nemesis.require(FAILS_OVER, &format!("the quorum of {} to serve", names.join(", ")), serves).await
+    }
+
+    /// ZooKeeper's leader reports the start of its epoch as a zxid. Until the first write, followers refuse a client that has seen it.
+    pub(super) fn is_ahead_of_followers(&self) -> bool {
+        self.session.last_zxid as u32 == 0
     }
 
     /// Fails unless all these servers serve.

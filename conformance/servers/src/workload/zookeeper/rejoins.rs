@@ -152,6 +152,9 @@ impl ZooKeeper {
         nemesis.kill(&[leader])?;
         nemesis.start(&[leader])?;
         self.require_service(nemesis, &all, 0).await?;
+        if self.is_ahead_of_followers() {
+            self.require_service(nemesis, &all, 1).await?;
+        }
         nemesis
             .until(&format!("the tree of n{leader}"), async || self.read_znodes(leader).await)
             .await
