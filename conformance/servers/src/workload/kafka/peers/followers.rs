@@ -99,7 +99,10 @@ impl Peers<'_, '_> {
             self.leader_gives(FENCES, what, self.cluster.fetch_snapshot(followers[0], epoch), code).await?;
         }
 
-        for log in [(epoch - 1, end), (epoch, FAR)] {
+        // No record has epoch 0. At the log's start, only the snapshot can show that.
+        let start = self.fetch(self.cluster.fetch(observer(0), epoch, (epoch, FAR))).await?.log_start_offset;
+        let at_start = [(0, start), (0, start + 1)].into_iter().filter(|_| start > 0);
+        for log in [(epoch - 1, end), (epoch, FAR)].into_iter().chain(at_start) {
             for follower in &followers {
                 let found = self.fetch(self.cluster.fetch(*follower, epoch, log)).await?;
                 let (last, offset) = (found.diverging_epoch.epoch, found.diverging_epoch.end_offset);
