@@ -44,6 +44,7 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     let printed = on_one_broker(1, &home, forgetful, &["--svg", "lost.svg"]);
     contains(&printed, &["kill n1", "Produce plain-", "isr/safety/3", "highwater-kafka-seed-1.cut.jsonl"]);
     contains(&printed, &["also violates clients/", "logs are in highwater-kafka-seed-1.logs"]);
+    contains(&printed, &["left out: the rest of a cluster's checks"]);
     let log = fs::read_to_string(home.join("highwater-kafka-seed-1.logs/n1.log")).expect("a log");
     assert!(log.matches("forgetting").count() > 1, "{log}");
     let picture = fs::read_to_string(home.join("lost.svg")).expect("a picture");
@@ -58,6 +59,20 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     }
     let lines = |path| fs::read_to_string(path).expect("a history").lines().count();
     assert!(10 * lines(&cut) < lines(&whole));
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_failing_fast_ends_a_cluster_during_its_faults() {
+    let home = scratch("home");
+    let forgetful =
+        "command = 'rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties'";
+    fs::write(home.join("mine.toml"), REFERENCE.replace(START, forgetful)).expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --fail-fast";
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    contains(&text(&output), &["isr/safety/3", "violated"]);
+    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
+    assert!(history.contains(r#""kill""#) && !history.contains(r#""recovered""#));
 }
 
 #[test]

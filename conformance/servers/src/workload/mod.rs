@@ -12,6 +12,7 @@
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
 mod deadline;
+mod early_end;
 mod files;
 mod kafka;
 mod left_out;

@@ -1,5 +1,6 @@
 //! Collects the operations of a round's clients.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -15,10 +16,24 @@ const OPERATION_BYTES: usize = 400;
 #[derive(Debug)]
 struct Recorded<T> {
     operations: Vec<Operation<T>>,
+    /// Copies of those that have begun and not ended, by their numbers.
+    waiting: BTreeMap<u64, Operation<T>>,
+    begun: u64,
     bytes: usize,
     is_closed: bool,
     /// The faults after the history has ended.
     later_faults: Vec<Operation<T>>,
+}
+
+impl<T> Recorded<T> {
+    fn add(&mut self, operation: Operation<T>) {
+        if !self.is_closed {
+            self.bytes += OPERATION_BYTES;
+            self.operations.push(operation);
+        } else if operation.client.is_empty() {
+            self.later_faults.push(operation);
+        }
+    }
 }
 
 /// Clones share the history.
@@ -45,6 +60,8 @@ impl<T> Recorder<T> {
             origin: event_time(),
             recorded: Arc::new(Mutex::new(Recorded {
                 operations: Vec::new(),
+                waiting: BTreeMap::new(),
+                begun: 0,
                 bytes: 0,
                 is_closed: false,
                 later_faults: Vec::new(),
@@ -61,27 +78,32 @@ impl<T> Recorder<T> {
     }
 
     /// Call this before sending the request.
-    pub(super) fn begin(&self, client: &str, node: Option<Node>, op: T) -> Pending<T> {
+    pub(super) fn begin(&self, client: &str, node: Option<Node>, op: T) -> Pending<T>
+    where
+        T: Clone,
+    {
         let (client, start) = (client.to_owned(), self.now());
         let operation =
             Operation { client, start, end: None, node, outcome: Outcome::Unknown, error: None, op };
-        Pending { recorder: self.clone(), operation: Some(operation) }
+        let mut recorded = lock(&self.recorded);
+        recorded.begun += 1;
+        let number = recorded.begun;
+        if !recorded.is_closed {
+            recorded.waiting.insert(number, operation.clone());
+        }
+        Pending { recorder: self.clone(), number, operation: Some(operation) }
     }
 
     /// Adds an operation that has ended.
     pub(super) fn add(&self, operation: Operation<T>) {
-        let mut recorded = lock(&self.recorded);
-        if !recorded.is_closed {
-            recorded.bytes += OPERATION_BYTES;
-            recorded.operations.push(operation);
-        } else if operation.client.is_empty() {
-            recorded.later_faults.push(operation);
-        }
+        lock(&self.recorded).add(operation);
     }
 
     /// Ends the history. No write may be waiting.
     pub(super) fn close(&self) {
-        lock(&self.recorded).is_closed = true;
+        let mut recorded = lock(&self.recorded);
+        recorded.is_closed = true;
+        recorded.waiting.clear();
     }
 
     /// Counts the size of something that a server returned, and that an operation keeps.
@@ -93,7 +115,24 @@ impl<T> Recorder<T> {
         lock(&self.recorded).bytes > BYTES_MAX
     }
 
-    /// The history so far, in the order of the starts.
+    pub(super) fn len(&self) -> usize {
+        lock(&self.recorded).operations.len()
+    }
+
+    /// What [`Self::take`] would return if all clients ended now.
+    pub(super) fn so_far(&self) -> Vec<Operation<T>>
+    where
+        T: Clone,
+    {
+        let recorded = lock(&self.recorded);
+        let mut operations =
+            Vec::from_iter(recorded.operations.iter().chain(recorded.waiting.values()).cloned());
+        drop(recorded);
+        operations.sort_by_key(|operation| operation.start);
+        operations
+    }
+
+    /// The operations that have ended, in the order of the starts.
     pub(super) fn take(&self) -> Vec<Operation<T>> {
         let mut operations = std::mem::take(&mut lock(&self.recorded).operations);
         operations.sort_by_key(|operation| operation.start);
@@ -109,6 +148,7 @@ impl<T> Recorder<T> {
 #[derive(Debug)]
 pub(super) struct Pending<T> {
     recorder: Recorder<T>,
+    number: u64,
     operation: Option<Operation<T>>,
 }
 
@@ -133,8 +173,26 @@ impl<T> Pending<T> {
 
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
+        let mut recorded = lock(&self.recorder.recorded);
+        recorded.waiting.remove(&self.number);
         if let Some(operation) = self.operation.take() {
-            self.recorder.add(operation);
+            recorded.add(operation);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_so_far_has_each_request_that_was_sent_once() {
+        let recorder = Recorder::new();
+        let [answered, unsent, _waiting] =
+            ["answered", "unsent", "waiting"].map(|op| recorder.begin("c", None, op));
+        answered.ok(|_| {});
+        unsent.discard();
+        let found = Vec::from_iter(recorder.so_far().iter().map(|it| (it.op, it.outcome)));
+        assert_eq!(found, [("answered", Outcome::Ok), ("waiting", Outcome::Unknown)]);
     }
 }

@@ -167,8 +167,7 @@ pub(super) fn play<W: Workload>(
     let (mut inconclusive, mut was_overloaded) = (None, false);
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
         Err(Stop::Violated(requirement, found)) => {
-            statuses
-                .leave_out(format!("the rest of a cluster's checks, after it violated {}", requirement.0));
+            statuses.leave_out_rest(requirement.0);
             statuses.violate(requirement, found);
         }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
@@ -228,12 +227,11 @@ async fn drive<W: Workload>(
         }
         stop => stop,
     };
-    let workload = W::start(context, rng.fork(), nemesis).await.map_err(before_faults)?;
+    let workload = W::start(context.clone(), rng.fork(), nemesis).await.map_err(before_faults)?;
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
     nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
 
-    schedule::run(&workload, nemesis, &statuses, rng.fork(), round.turns, Instant::now() + round.time)
-        .await?;
+    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, Instant::now() + round.time).await?;
 
     workload.await_health(nemesis).await?;
     let since = Instant::now();

@@ -10,8 +10,8 @@ use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Lost
 use tokio::time::Instant;
 
 use super::{
-    DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Reason, Requirement, Statuses, Stop,
-    Workload,
+    Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Reason, Requirement, Statuses,
+    Stop, Workload, early_end,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -131,12 +131,12 @@ struct Schedule<'a, 'n, W: Workload> {
 pub(super) async fn run<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
-    statuses: &Statuses,
+    context: &Context<W::Op>,
     rng: Rng,
     turns: Option<&AtomicUsize>,
     end: Instant,
 ) -> Result<(), Stop> {
-    let size = nemesis.all().len();
+    let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
     let possible = SEQUENCES
         .iter()
         .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
@@ -198,6 +198,7 @@ pub(super) async fn run<W: Workload>(
                 workload.move_leaders().await;
             }
         }
+        early_end::fail_fast_during_faults(context, schedule.nemesis, &mut checked).await?;
         schedule.wait(400).await?;
     }
     for (name, _) in W::OWN_SEQUENCES.iter().filter(|_| has_own) {

@@ -87,6 +87,10 @@ impl Statuses {
         self.note(format!("left out: {what}"));
     }
 
+    pub(super) fn leave_out_rest(&self, violated: &str) {
+        self.leave_out(format!("the rest of a cluster's checks, after it violated {violated}"));
+    }
+
     /// See [`LeftOut::record`].
     pub(super) fn record_script(&self, script: &str, reason: Option<Reason>) {
         lock(&self.0).left_out.record(SCRIPT, script, reason);

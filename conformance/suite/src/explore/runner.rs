@@ -92,6 +92,8 @@ pub fn run(
     let workloads = if runner.searches_beside_workload() {
         let [searcher, worker] =
             [SEARCHES_BESIDE, threads - SEARCHES_BESIDE].map(|threads| Runner { threads, ..runner.clone() });
+        let until_failure = UntilFailure(&runner);
+        let searcher = Runner { observer: &until_failure, ..searcher };
         let mut beside = explored.clone();
         let workloads = std::thread::scope(|scope| {
             let searches = scope.spawn(|| searcher.searches(&mut beside));
@@ -113,6 +115,27 @@ pub fn run(
     explored.cases.extend(workloads);
     explored.cases.sort_by_key(|case| PARTS.iter().position(|part| part.id == case.id));
     Ok(explored)
+}
+
+/// With `--fail-fast`, it interrupts a search once another part has failed.
+struct UntilFailure<'a>(&'a Runner<'a>);
+
+impl Observer for UntilFailure<'_> {
+    fn explored(&self, part: &CaseReport) {
+        self.0.observer.explored(part);
+    }
+
+    fn progress(&self, line: &str) {
+        self.0.observer.progress(line);
+    }
+
+    fn note(&self, text: &str) {
+        self.0.observer.note(text);
+    }
+
+    fn goes_on(&self) -> bool {
+        self.0.observer.goes_on() && !self.0.has_failed_fast()
+    }
 }
 
 /// Returns the instant at which `parts`/`whole` of the time until `end` has passed.

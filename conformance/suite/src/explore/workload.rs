@@ -39,6 +39,14 @@ impl WorkloadObserver for Watch<'_> {
         true
     }
 
+    fn accepts(&self, clause: &str, found: &str) -> bool {
+        self.runner.plan.known.matching(&failure(clause, found, "", "")).is_some()
+    }
+
+    fn fails_fast(&self) -> bool {
+        self.runner.options.fail_fast
+    }
+
     fn repeat(&self, seed: u64) -> String {
         let Runner { target, plan, options, .. } = *self.runner;
         super::unfinished(target, plan, &Options { seed, ..options.clone() }, self.part, "").repeat

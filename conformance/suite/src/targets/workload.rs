@@ -28,6 +28,18 @@ pub trait WorkloadObserver: Sync {
     /// Whether the user already knows this failure, so that the workload continues past it.
     fn is_known(&self, clause: &str, found: &str) -> bool;
 
+    /// Like [`Self::is_known`], without counting the failure in the report.
+    #[doc(hidden)]
+    fn accepts(&self, clause: &str, found: &str) -> bool {
+        self.is_known(clause, found)
+    }
+
+    /// Whether the workload should end at its first violation.
+    #[doc(hidden)]
+    fn fails_fast(&self) -> bool {
+        false
+    }
+
     /// The command that repeats the cluster with this seed.
     fn repeat(&self, seed: u64) -> String;
 }

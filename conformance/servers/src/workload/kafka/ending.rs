@@ -24,7 +24,7 @@ use super::{
     strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
-use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload};
+use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload, early_end};
 
 /// How many of a partition's last leader epochs each leader is asked about.
 const EPOCHS_MAX: i32 = 30;
@@ -83,7 +83,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     }
     ending.restart_single_node().await?;
     ending.kafka.readers.get(hanging::NAME).inspect(|task| task.abort());
-    ending.client.shared.context.recorder.close();
+    early_end::close_history(&ending.client.shared.context, ending.nemesis)?;
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;
     minority::run(&ending.kafka, ending.nemesis).await?;
     scripts::run(&ending.kafka, ending.nemesis).await?;

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 
 use super::recorder::lock;
-use super::{Context, Nemesis, Reason, Requirement, Stop, Workload};
+use super::{Context, Nemesis, Reason, Requirement, Stop, Workload, early_end};
 use attempt::Progress;
 pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
@@ -194,6 +194,7 @@ async fn judge<W: Scripted>(
                 }
             }
         }
+        early_end::fail_fast(workload.context(), nemesis)?;
         // The run has failed, and each further wait in vain would take minutes.
         for script in all.extract_if(.., |it| has_stalled && it.wrong.is_empty()) {
             statuses.record_script(&script.name, Some("another script has waited in vain".into()));
