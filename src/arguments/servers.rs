@@ -112,7 +112,7 @@ Examples:
   highwater launch conformance/launch/reference.toml
   highwater launch my-broker.toml --nodes 5 --override log.retention.ms=60000
 
-Each line of standard input is a command: start, kill, stop, pause, resume or wipe with nodes (kill n1 n2), or cut or heal
+Each line of standard input is a command: start, kill, crash, stop, pause, resume or wipe with nodes (kill n1 n2), or cut or heal
 with a sender and a receiver (cut n1 n2). Standard output has a line of JSON at the start and after each command.
 The nodes end, and their files are removed, when standard input closes or this process ends (specs/launch.md).
 Exit code 1: a node ended by itself; 2: the cluster did not start.";

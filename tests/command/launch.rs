@@ -27,7 +27,7 @@ fn refusal(text: &str) -> String {
     output
 }
 
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !is_so() {
         assert!(Instant::now() < deadline, "in vain waited until {what}");
@@ -180,23 +180,23 @@ fn slow_error_code_is_named_in_place_of_a_missing_offset() {
 }
 
 /// A `highwater launch` process and its responses.
-struct Launcher(Child, BufReader<ChildStdout>);
+pub(crate) struct Launcher(Child, BufReader<ChildStdout>);
 
 impl Launcher {
-    fn start(text: &str, flags: &[&str]) -> Self {
+    pub(crate) fn start(text: &str, flags: &[&str]) -> Self {
         let (home, _) = write(text);
         let mut child = piped(command(&["launch", utf8(&home.join("mine.toml"))]).args(flags));
         let answers = BufReader::new(child.stdout.take().expect("a pipe"));
         Self(child, answers)
     }
 
-    fn answer(&mut self) -> Value {
+    pub(crate) fn answer(&mut self) -> Value {
         let mut line = String::new();
         self.1.read_line(&mut line).expect("a line");
         serde_json::from_str(&line).expect("JSON")
     }
 
-    fn order(&mut self, line: &str) -> Value {
+    pub(crate) fn order(&mut self, line: &str) -> Value {
         writeln!(self.0.stdin.as_ref().expect("a pipe"), "{line}").expect("it reads");
         self.answer()
     }

@@ -16,6 +16,7 @@ mod flags;
 mod formats;
 mod init;
 mod launch;
+mod power_loss;
 mod quick;
 mod reports;
 mod rules;

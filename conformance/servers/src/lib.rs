@@ -34,8 +34,8 @@
 //! # Differences from a simulated target
 //! - Time is real: a session expires by the brokers' clocks (`reference-tcp` 1.5 s, `kafka-real` 3 s).
 //! - Links are cut by proxies or, as root, between namespaces ([`network`]).
-//! - A killed process loses nothing that it wrote, so
-//!   [`Lifecycle::crash`](highwater_conformance_suite::targets::Lifecycle::crash) is unsupported.
+//! - [`Lifecycle::crash`](highwater_conformance_suite::targets::Lifecycle::crash) loses only whole blocks that were never flushed,
+//!   and only if the launch file has `power_loss`.
 //! - The suite does not wait for a node that it starts. The node may take a long time, for example if it
 //!   finds no quorum.
 //!
@@ -58,8 +58,10 @@ mod faults;
 mod features;
 mod held_messages;
 mod launch;
+mod log_names;
 mod nodes;
 mod offers;
+mod power_loss;
 mod probe;
 mod product;
 mod proxy_ports;

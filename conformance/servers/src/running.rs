@@ -87,6 +87,7 @@ impl Running {
         let injection = match verb {
             "start" => Injection::Start,
             "kill" => Injection::Kill,
+            "crash" => Injection::Crash,
             "stop" => Injection::Stop,
             "pause" => Injection::Pause,
             "resume" => Injection::Resume,
@@ -94,7 +95,7 @@ impl Running {
             "cut" => return self.link(&named()?, Injection::Cut),
             "heal" => return self.link(&named()?, Injection::Heal),
             _ => {
-                let expected = "start, kill, stop, pause, resume, wipe, cut or heal";
+                let expected = "start, kill, crash, stop, pause, resume, wipe, cut or heal";
                 return Err(Fault::Broken(format!("found {verb:?}, expected {expected}")));
             }
         };

@@ -78,7 +78,8 @@ impl Simulated {
     }
 
     pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
-        self.launch.capabilities().into_iter().chain([Capability::Links]).collect()
+        let power_loss = self.launch.file.power_loss.map(|_| Capability::LostTails);
+        self.launch.capabilities().into_iter().chain([Capability::Links]).chain(power_loss).collect()
     }
 }
 
@@ -201,6 +202,11 @@ impl SimulatedNodes {
             *disk = disk.snapshot();
             disk.crash(Loss::Nothing);
         }
+    }
+
+    /// For a node that is down. Unlike a real one, it also loses parts of blocks, and changes to directories.
+    pub(crate) fn lose_unflushed(&self, id: i32) {
+        self.disk(id).inspect(|disk| disk.crash(Loss::Everything));
     }
 
     pub(crate) fn disk(&self, id: i32) -> Option<&SimulatedDisk> {

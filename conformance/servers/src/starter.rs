@@ -49,8 +49,12 @@ impl Starter {
     }
 
     pub(crate) fn capabilities_on_request(&self) -> BTreeSet<Capability> {
-        let late_messages = self.launch.allows_proxies().then_some(Capability::LateMessages);
-        late_messages.into_iter().chain(self.launch.has_roles().then_some(Capability::BrokersAlone)).collect()
+        let all = [
+            self.launch.allows_proxies().then_some(Capability::LateMessages),
+            self.launch.has_roles().then_some(Capability::BrokersAlone),
+            self.launch.power_loss().is_ok().then_some(Capability::LostTails),
+        ];
+        all.into_iter().flatten().collect()
     }
 
     pub(crate) fn request(&mut self, needs: &BTreeSet<Capability>) {

@@ -162,7 +162,7 @@ impl Cluster {
     }
 
     fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
-        self.is_clean &= !matches!(injection, Injection::Wipe);
+        self.is_clean &= !matches!(injection, Injection::Wipe | Injection::Crash);
         if let Injection::Cut(to) | Injection::Heal(to) = injection {
             self.wire.broker_id(to)?;
         }

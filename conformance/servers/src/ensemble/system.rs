@@ -129,7 +129,7 @@ impl Ensemble {
     }
 
     fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
-        if matches!(injection, Injection::Kill | Injection::Stop | Injection::Wipe) {
+        if matches!(injection, Injection::Kill | Injection::Crash | Injection::Stop | Injection::Wipe) {
             self.server_of(node)?.forget();
         }
         self.check()?;

@@ -21,6 +21,7 @@ pub(crate) struct File {
     pub(crate) nodes: Option<Sizes>,
     pub(crate) single_process: bool,
     pub(crate) faults: Option<Vec<Injected>>,
+    pub(crate) power_loss: Option<PowerLoss>,
     pub(crate) capabilities: Vec<Feature>,
     pub(crate) cuts: Option<Vec<Method>>,
     pub(crate) reuse: bool,
@@ -65,6 +66,15 @@ pub(crate) enum Injected {
 pub(crate) enum Feature {
     EligibleLeaders,
     VoterChanges,
+}
+
+/// Which of a node's files lose their unflushed data in a power loss.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum PowerLoss {
+    AllFiles,
+    /// The last file of each log that is named as Kafka's or ZooKeeper's.
+    LastSegments,
 }
 
 /// How links are cut.

@@ -17,7 +17,7 @@ use highwater_supervisor::network::Network;
 
 use crate::features::Features;
 use crate::nodes::Footprint;
-use file::{Feature, File, Injected, Method, Program, Protocol, Sizes};
+use file::{Feature, File, Injected, Method, PowerLoss, Program, Protocol, Sizes};
 use scope::ProcessRef;
 
 /// The port that the suite talks to.
@@ -180,7 +180,7 @@ impl Launch {
         !self.file.single_process && self.file.faults.as_ref().is_none_or(|faults| faults.contains(&fault))
     }
 
-    /// The capabilities for its features and for all supported faults except cuts.
+    /// The capabilities for its features and for all supported faults except cuts and power losses.
     pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
         let faults = [
             (Injected::Kill, Capability::Processes),
@@ -190,6 +190,17 @@ impl Launch {
         ];
         let faults = faults.into_iter().filter(|(fault, _)| self.survives(*fault)).map(|(_, can)| can);
         faults.chain(self.has(Feature::EligibleLeaders).then_some(Capability::EligibleLeaders)).collect()
+    }
+
+    /// What a power loss takes from real nodes, or why they can have none.
+    pub(crate) fn power_loss(&self) -> Result<PowerLoss, String> {
+        let origin = &self.origin;
+        if !self.survives(Injected::Kill) {
+            return Err(format!("{origin} rules out kills"));
+        }
+        let which =
+            self.file.power_loss.ok_or_else(|| format!("add power_loss = \"all-files\" to {origin}"))?;
+        crate::power_loss::obstacle().map_or(Ok(which), |why| Err(why.to_owned()))
     }
 
     /// Whether the brokers have a feature. What they report overrides the file, which may serve several releases.

@@ -53,6 +53,10 @@ fn mistake_is_reported_with_its_place_and_cure() {
         (format!("{node}files.'../a' = ''"), "expected a plain path below {{dir}}"),
         (format!("nodes = 0\n{node}"), "expected sizes from 1 to 9"),
         (format!("faults = ['crash']\n{node}"), "line 1: found `crash`, expected one of `kill`"),
+        (
+            format!("power_loss = 'all'\n{node}"),
+            "line 1: found `all`, expected `all-files` or `last-segments`",
+        ),
         (format!("faults = ['wipe']\n{node}"), "need \"kill\""),
         (format!("{node}[vars]\nhost = 'a'"), "vars.host: the name is built in"),
         (

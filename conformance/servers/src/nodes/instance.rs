@@ -13,11 +13,11 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, tail};
 
 use super::layout::label;
-use crate::Launch;
 use crate::launch::CLIENT;
-use crate::launch::file::{Ready, Script};
+use crate::launch::file::{PowerLoss, Ready, Script};
 use crate::launch::scope::{Layout, ProcessRef, Scope};
 use crate::launch::template::PlaceholderError;
+use crate::{Launch, power_loss};
 
 const CONNECTING: Duration = Duration::from_secs(1);
 
@@ -95,7 +95,18 @@ impl Instance<'_> {
             Ok(())
         };
         write().map_err(|error| self.broken(format!("has no files in {}: {error}", dir.display())))?;
-        self.run("setup", scope.program().setup.as_ref())
+        self.run("setup", scope.program().setup.as_ref())?;
+        if self.launch.power_loss().is_ok() {
+            power_loss::flush_all(&dir.join("data"))
+                .map_err(|error| self.broken(format!("cannot flush {error}")))?;
+        }
+        Ok(())
+    }
+
+    /// See [`power_loss::lose_unflushed`].
+    pub(super) fn lose_unflushed(&self, which: PowerLoss) -> Result<usize, Fault> {
+        power_loss::lose_unflushed(&self.scope().site().dir.join("data"), which)
+            .map_err(|error| self.broken(format!("cannot lose its unflushed data: {error}")))
     }
 
     /// The files that are still as [`Self::prepare`] wrote them.
@@ -111,7 +122,7 @@ impl Instance<'_> {
         let mut stale =
             self.files().into_iter().filter(|it| paths.contains(&it.0) && !unchanged.contains(&it.0));
         stale
-            .try_for_each(|(path, text)| fs::write(path, text))
+            .try_for_each(|(path, text)| fs::write(&path, text).and_then(|()| File::open(path)?.sync_data()))
             .map_err(|error| self.broken(format!("cannot get new settings: {error}")))
     }
 

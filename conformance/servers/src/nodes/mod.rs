@@ -23,7 +23,7 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::faults::Injection;
-use crate::launch::file::Method;
+use crate::launch::file::{Method, PowerLoss};
 use crate::launch::scope::{Format, LaterSettings, Layout, ProcessRef, identity};
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, Place};
@@ -300,9 +300,7 @@ impl Nodes {
         match injection {
             Injection::Kill => self.kill(id),
             Injection::Stop => self.stop(id),
-            Injection::Crash => Err(Fault::Unsupported(format!(
-                "a crash of {node}'s machine: killing a process does not lose its unflushed writes"
-            ))),
+            Injection::Crash => self.crash(id),
             Injection::Start => self.start(id),
             Injection::Wipe => self.wipe(id),
             Injection::Pause => self.set_paused(id, true),
@@ -337,6 +335,24 @@ impl Nodes {
 
     pub(crate) fn kill(&mut self, id: i32) -> Result<(), Fault> {
         self.end(id, Process::kill)
+    }
+
+    fn power_loss(&self) -> Result<PowerLoss, Fault> {
+        self.launch.power_loss().map_err(|why| Fault::Unsupported(format!("a power loss: {why}")))
+    }
+
+    /// A node that is down can lose power too.
+    fn crash(&mut self, id: i32) -> Result<(), Fault> {
+        self.power_loss()?;
+        if self.processes.contains_key(&ProcessRef::Node(id)) {
+            self.kill(id)?;
+        }
+        self.lose_unflushed(id).map(drop)
+    }
+
+    /// For a node that is down. Returns how many files lost data.
+    pub(crate) fn lose_unflushed(&self, id: i32) -> Result<usize, Fault> {
+        self.instance(ProcessRef::Node(id)).lose_unflushed(self.power_loss()?)
     }
 
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), Fault> {

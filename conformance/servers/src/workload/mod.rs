@@ -110,6 +110,12 @@ enum Stop {
     Overloaded(String),
 }
 
+impl From<Fault> for Stop {
+    fn from(fault: Fault) -> Self {
+        Self::Inconclusive(fault.to_string())
+    }
+}
+
 /// Whether a sequence of faults was played to its end, or why not.
 type Completed = Result<(), Reason>;
 
@@ -135,7 +141,7 @@ struct Context<T> {
     prefix: String,
     /// Whether the cluster is someone else's, so that the workload must remove what it made.
     is_shared: bool,
-    /// Whether nodes may lose their disks in this round.
+    /// Whether nodes may lose their disks in this round, or data that they have acknowledged without a flush.
     has_wipes: bool,
     /// Whether nodes are killed during the scripts, rather than stopped cleanly or left running.
     has_crashes: bool,
@@ -210,6 +216,11 @@ trait Workload: Sized {
 
     async fn await_health(&self, nemesis: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
         nemesis.until("the cluster to recover", async || self.health().await).await
+    }
+
+    /// Called when the cluster has recovered from a sequence of faults, before any leader moves back. It must leave it healthy.
+    async fn use_recovery(&self, _: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
+        Ok(())
     }
 
     /// The clients that must be served while this node is lost, and all others run.

@@ -12,7 +12,7 @@ use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::deadline::{Deadline, Expiry, POLL};
-use super::files::{Files, Interruption, compaction, torn};
+use super::files::{Files, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
 use super::throttle::Throttle;
@@ -48,6 +48,7 @@ pub(super) struct Nemesis<'a, T> {
     cut: BTreeSet<Link>,
     /// Whether a cut was checked for connections that bypass it.
     is_audited: bool,
+    has_power_losses: bool,
     messages: Option<Messages>,
     /// The last rule, while any is set.
     rule: Option<RuleId>,
@@ -67,6 +68,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             messages: nodes.as_ref().and_then(Servers::messages),
             rule: None,
             is_audited: false,
+            has_power_losses: false,
             context,
             nodes,
             can,
@@ -93,12 +95,17 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     }
 
     pub(super) fn can(&self, capability: Capability) -> bool {
-        self.can.contains(&capability) && (capability != Capability::LostDisks || self.context.has_wipes)
+        self.can.contains(&capability) && (capability != Capability::LostDisks || self.may_lose_data())
     }
 
-    /// Rules wipes out, for a cluster that keeps something on one node only.
+    /// Whether one node of a healthy cluster may lose data.
+    pub(super) fn may_lose_data(&self) -> bool {
+        self.context.has_wipes
+    }
+
+    /// Rules that out, for a cluster that keeps something on one node only.
     pub(super) fn keep_disks(&mut self) {
-        self.can.remove(&Capability::LostDisks);
+        self.context.has_wipes = false;
     }
 
     fn launched(&mut self) -> Option<&mut Nodes> {
@@ -122,17 +129,17 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         if to.is_empty() {
             return Ok(());
         }
-        // Otherwise a kill would hide that the node has exited.
+        // Otherwise a wipe would hide that the node has exited.
         self.watch()?;
         let pending = self.record(action, to.clone(), Vec::new());
-        for node in to {
-            self.nodes
-                .iter_mut()
-                .try_for_each(|nodes| nodes.inject(member(node), injection))
-                .map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
-        }
+        self.inject(&to, injection)?;
         pending.ok(|_| {});
         Ok(())
+    }
+
+    fn inject(&mut self, to: &[Node], injection: Injection) -> Result<(), Stop> {
+        let Some(servers) = &mut self.nodes else { return Ok(()) };
+        Ok(to.iter().try_for_each(|node| servers.inject(member(*node), injection))?)
     }
 
     /// Marks running nodes as down, and returns them.
@@ -141,15 +148,34 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         nodes.iter().copied().filter(|node| self.down.insert(*node)).collect()
     }
 
+    /// From now on, each node that is killed or stopped also loses power, if it can. Returns whether that was so before.
+    pub(super) fn set_power_losses(&mut self, are_on: bool) -> bool {
+        let are_on = are_on && self.can(Capability::LostTails);
+        std::mem::replace(&mut self.has_power_losses, are_on)
+    }
+
+    /// Returns a line for the history.
+    fn lose_power(&self, down: &[Node]) -> Result<Option<String>, Stop> {
+        let servers = self.nodes.as_ref().filter(|_| self.has_power_losses);
+        Ok(servers.map(|servers| servers.lose_unflushed(down)).transpose()?)
+    }
+
     /// This and the other faults pass over nodes and links that are in that state already.
     pub(super) fn kill(&mut self, nodes: &[Node]) -> Result<(), Stop> {
-        let running = self.take_down(nodes);
-        self.apply(Action::Kill, running, Injection::Kill)
+        self.kill_during(nodes, "", |_| Ok(0)).map(drop)
+    }
+
+    /// Kills nodes in a power loss.
+    pub(super) fn crash(&mut self, nodes: &[Node]) -> Result<(), Stop> {
+        let before = self.set_power_losses(true);
+        self.kill(nodes)?;
+        self.set_power_losses(before);
+        Ok(())
     }
 
     /// Kills nodes that serve, and leaves a [torn write](torn) in each of their logs.
     pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
-        let count = self.kill_during(nodes, torn::tear, "end in a torn write", rng)?;
+        let count = self.kill_during(nodes, "end in a torn write", |files| torn::tear(files, rng))?;
         let why = "no log under {{dir}} ends in an entry in Kafka's or ZooKeeper's format";
         self.context.statuses.record_sequence("torn-write", (count == 0).then(|| why.into()));
         Ok(())
@@ -157,43 +183,32 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Kills nodes, and leaves an [interrupted compaction](compaction) in each of their logs that has been cleaned.
     pub(super) fn kill_while_compacting(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
-        self.kill_during(nodes, compaction::interrupt, "have the files of an interrupted compaction", rng)
-            .map(drop)
+        let what = "have the files of an interrupted compaction";
+        self.kill_during(nodes, what, |files| compaction::interrupt(files, rng)).map(drop)
     }
 
-    /// Returns how many logs were changed. The history says `what` they now do.
+    /// Returns how many logs `change` has changed in all. The history says `what` they now do.
     fn kill_during(
         &mut self,
         nodes: &[Node],
-        interruption: Interruption,
         what: &str,
-        rng: &mut Rng,
+        mut change: impl FnMut(&dyn Files) -> std::io::Result<usize>,
     ) -> Result<usize, Stop> {
+        // Otherwise a kill would hide that the node has exited.
         self.watch()?;
         let (running, mut count) = (self.take_down(nodes), 0);
         if running.is_empty() {
             return Ok(0);
         }
         let pending = self.record(Action::Kill, running.clone(), Vec::new());
-        if let Some(servers) = &mut self.nodes {
-            for node in &running {
-                servers
-                    .inject(member(*node), Injection::Kill)
-                    .map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
-            }
-            for node in running {
-                let failed =
-                    |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
-                count +=
-                    servers.files(node).map_or(Ok(0), |files| interruption(&*files, rng)).map_err(failed)?;
-            }
+        self.inject(&running, Injection::Kill)?;
+        let mut texts = Vec::from_iter(self.lose_power(&running)?);
+        for node in running {
+            let failed = |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
+            count += self.files(node).map_or(Ok(0), |files| change(&*files)).map_err(failed)?;
         }
-        let text = (count > 0).then(|| format!("{count} logs {what}"));
-        pending.ok(|op| {
-            if let Some(fault) = op.as_fault() {
-                *op = T::from_fault(Fault { text, ..fault.clone() });
-            }
-        });
+        texts.extend((count > 0).then(|| format!("{count} logs {what}")));
+        pending.ok(|op| describe(op, (!texts.is_empty()).then(|| texts.join("; "))));
         Ok(count)
     }
 
@@ -216,14 +231,25 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             Some(nodes) => nodes.stop_within(node, time).await,
             None => Ok(true),
         };
-        let has_exited = stopped.map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
+        let has_exited = stopped?;
+        let text = self.lose_power(&[node])?;
+        let described = |op: &mut T| describe(op, text);
         match has_exited {
-            true => pending.ok(|_| {}),
+            true => pending.ok(described),
             false => {
-                pending.end(Outcome::Unknown, Some("it did not exit, and was killed".to_owned()), |_| {})
+                pending.end(Outcome::Unknown, Some("it did not exit, and was killed".to_owned()), described)
             }
         }
         Ok(has_exited)
+    }
+
+    /// A node that is down loses power, if it can.
+    pub(super) fn power_off(&mut self, node: Node) -> Result<(), Stop> {
+        if let Some(servers) = self.nodes.as_ref().filter(|_| self.can(Capability::LostTails)) {
+            let text = servers.lose_unflushed(&[node])?;
+            self.record(Action::Stop, vec![node], Vec::new()).ok(|op| describe(op, Some(text)));
+        }
+        Ok(())
     }
 
     pub(super) fn start(&mut self, nodes: &[Node]) -> Result<(), Stop> {
@@ -293,9 +319,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         }
         let pending = self.record(action, Vec::new(), links.clone());
         for (from, to) in links {
-            let done =
-                self.nodes.iter_mut().try_for_each(|nodes| nodes.inject(member(from), injection(member(to))));
-            done.map_err(|fault| Stop::Inconclusive(fault.to_string()))?;
+            self.inject(&[from], injection(member(to)))?;
         }
         pending.ok(|_| {});
         Ok(())
@@ -517,6 +541,12 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 });
             }
         }
+    }
+}
+
+fn describe<T: Protocol>(op: &mut T, text: Option<String>) {
+    if let Some(fault) = op.as_fault() {
+        *op = T::from_fault(Fault { text, ..fault.clone() });
     }
 }
 

@@ -146,7 +146,9 @@ pub(super) fn play<W: Workload>(
             None => format!("highwater-{:08x}-", fastrand::u32(..)),
         },
         is_shared: nodes.is_none(),
-        has_wipes: size >= 3 && can.contains(&Capability::LostDisks) && rng.bool(),
+        has_wipes: size >= 3
+            && [Capability::LostDisks, Capability::LostTails].iter().any(|it| can.contains(it))
+            && rng.bool(),
         has_crashes: matches!(round.seed % 4, 0 | 3)
             || can.contains(&Capability::Processes) && !can.contains(&Capability::GracefulStop),
         // These clusters take snapshots most often.
@@ -321,6 +323,9 @@ fn launch_cluster<W: Workload>(
 ) -> Result<Cluster, Fault> {
     let Shape { ids, non_voters, settings } = draw::<W>(launch, round, rng, statuses)?;
     let starter = Starter::new(Arc::clone(launch))?;
+    if let Err(why) = launch.power_loss() {
+        statuses.leave_out(format!("power losses ({why})"));
+    }
     let start = |settings: &BTreeMap<String, String>| {
         // Only proxies can hold single messages.
         let plan = starter.plan(&ids, settings);

@@ -193,6 +193,7 @@ pub(super) async fn run<W: Workload>(
                     statuses.stalled_since(since).map_or(Ok(()), Err)
                 })
                 .await?;
+            workload.use_recovery(schedule.nemesis).await?;
             // A node that has just caught up may lead again, with whatever the fault left in its memory.
             if schedule.rng.bool() {
                 workload.move_leaders().await;

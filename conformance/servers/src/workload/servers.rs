@@ -73,6 +73,21 @@ impl Servers {
         Ok(has_exited)
     }
 
+    /// For nodes that are down. Returns what the history says about it.
+    pub(super) fn lose_unflushed(&self, down: &[Node]) -> Result<String, Fault> {
+        match self {
+            Self::Launched(nodes) => {
+                let count: usize =
+                    down.iter().map(|node| nodes.lose_unflushed(*node)).sum::<Result<_, _>>()?;
+                Ok(format!("a power loss; files that lose data: {count}"))
+            }
+            Self::Simulated(nodes) => {
+                down.iter().for_each(|node| nodes.lose_unflushed(*node));
+                Ok("a power loss".to_owned())
+            }
+        }
+    }
+
     /// A node's directory, until its next kill.
     pub(super) fn files(&self, node: Node) -> Option<Box<dyn Files>> {
         match self {

@@ -311,6 +311,11 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
+    // A scenario lists it to rule out real servers, whose crashes lose only whole blocks.
+    let lost_tails = &Capability::LostTails;
+    if scenario.needs.contains(lost_tails) && builder.capabilities_on_request().contains(lost_tails) {
+        return Err(Verdict::Skip { because: format!("{} has no simulated disks or time", builder.name()) });
+    }
     builder.request(&needs(scenario));
     let pre_vote = uses_pre_vote(scenario, &capabilities);
     let mut setup = Setup {

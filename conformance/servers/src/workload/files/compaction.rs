@@ -11,7 +11,8 @@ use highwater_core::batch::BatchHeader;
 use highwater_log::disk::join;
 use highwater_log::files::offsets::{self, CLEANER_OFFSETS};
 
-use super::{Files, base_offset, folders_with};
+use super::{Files, folders_with};
+use crate::log_names::base_offset;
 
 const CLEANED: &str = ".cleaned";
 const SWAP: &str = ".swap";

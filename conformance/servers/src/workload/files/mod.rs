@@ -9,17 +9,15 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-use fastrand::Rng;
-use highwater_log::disk::{Disk, File, SimulatedDisk, join, read_whole};
+use highwater_log::disk::{Disk, File, SimulatedDisk, join, parent, read_whole};
+
+use crate::log_names::zxid;
 
 /// How far below a node's directory its logs are looked for.
 const DEPTH: u8 = 4;
 
 /// Larger files are left alone. ZooKeeper preallocates 64 MiB.
 const FILE_BYTES_MAX: u64 = 128 << 20;
-
-/// Changes a node's files, and returns in how many logs.
-pub(super) type Interruption = fn(&dyn Files, &mut Rng) -> io::Result<usize>;
 
 /// A node's directory.
 pub(super) trait Files {
@@ -28,6 +26,7 @@ pub(super) trait Files {
     /// `None` if it is too large, or no file.
     fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>>;
     fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()>;
+    /// The file survives a power loss.
     fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
 }
 
@@ -51,7 +50,9 @@ impl Files for PathBuf {
     }
 
     fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        fs::File::create_new(self.join(path))?.write_all_at(bytes, 0)
+        let file = fs::File::create_new(self.join(path))?;
+        file.write_all_at(bytes, 0)?;
+        file.sync_data()
     }
 }
 
@@ -69,7 +70,10 @@ impl Files for SimulatedDisk {
     }
 
     fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        Disk::create(self, path)?.write_at(0, bytes)
+        let file = Disk::create(self, path)?;
+        file.write_at(0, bytes)?;
+        file.sync()?;
+        self.sync_directory(parent(path))
     }
 }
 
@@ -86,16 +90,6 @@ fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, 
         }
     }
     found
-}
-
-/// The base offset in the name of a segment of Kafka's.
-fn base_offset(name: &str) -> Option<u64> {
-    name.strip_suffix(".log").filter(|base| base.len() == 20)?.parse().ok()
-}
-
-/// The zxid in the name of a log or snapshot of ZooKeeper's.
-fn zxid(name: &str, prefix: &str) -> Option<u64> {
-    u64::from_str_radix(name.strip_prefix(prefix)?, 16).ok()
 }
 
 /// The zxids of a server's snapshots, compressed or not. `None` if it has no log with ZooKeeper's name.

@@ -9,7 +9,8 @@ use fastrand::Rng;
 use highwater_core::batch::BatchHeader;
 use highwater_log::disk::join;
 
-use super::{Files, base_offset, folders_with, zxid};
+use super::{Files, folders_with};
+use crate::log_names::{base_offset, place};
 
 /// The magic number and version of ZooKeeper's log, and the size of its header.
 const ZOOKEEPER_MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
@@ -32,11 +33,6 @@ pub(in crate::workload) fn tear(files: &dyn Files, rng: &mut Rng) -> io::Result<
         }
     }
     Ok(count)
-}
-
-/// The first offset or zxid in the name of a file of a log.
-fn place(name: &str) -> Option<u64> {
-    base_offset(name).or_else(|| zxid(name, "log."))
 }
 
 /// The next batch of a segment and its position. It is too short, or has its size and lacks its last bytes.

@@ -144,7 +144,10 @@ impl Ending<'_, '_> {
         let ([node], true) = (&self.nemesis.all()[..], self.nemesis.can(Capability::GracefulStop)) else {
             return Ok(());
         };
-        self.nemesis.stop(*node).await?;
+        // A clean shutdown flushes all logs.
+        if self.nemesis.stop(*node).await? {
+            self.nemesis.power_off(*node)?;
+        }
         self.nemesis.start(&[*node])?;
         self.kafka.await_health(self.nemesis).await?;
         self.led.clear();

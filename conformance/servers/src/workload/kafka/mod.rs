@@ -18,6 +18,7 @@ mod members;
 mod minority;
 mod opposite_defaults;
 mod peers;
+mod power_losses;
 mod producers;
 mod quorum;
 mod read_committed;
@@ -141,6 +142,8 @@ pub(super) struct Kafka {
     readers: BTreeMap<String, AbortHandle>,
     /// The partitions' ends at an earlier time.
     ends: Mutex<(Instant, Vec<i64>)>,
+    /// When a follower may lose power again.
+    next_power_loss: Mutex<Instant>,
     movable: Vec<reassignments::Movable>,
 }
 
@@ -198,7 +201,6 @@ impl Kafka {
                 lookups::watch_ends(client, node, Arc::clone(&all))
             });
         }
-        self.spawn("quorum".to_owned(), false, view::poll_controller);
         self.spawn("seeker".to_owned(), false, |client| readers::seek(client, Arc::clone(&all)));
         self.spawn("deleter".to_owned(), true, |client| lookups::delete_records(client, Arc::clone(&all)));
         self.spawn("admin-1".to_owned(), true, |client| admin::run(client, false));
@@ -351,11 +353,14 @@ impl Workload for Kafka {
             writers: BTreeMap::new(),
             readers: BTreeMap::new(),
             ends: Mutex::new((Instant::now(), Vec::new())),
+            next_power_loss: Mutex::new(Instant::now()),
             movable: Vec::new(),
         };
         for node in kafka.shared.context.nodes() {
             kafka.spawn(format!("metadata-{node}"), false, |client| view::poll(client, node));
         }
+        kafka.spawn("quorum".to_owned(), false, view::poll_controller);
+        power_losses::of_all_nodes(&kafka, nemesis).await?;
         kafka.partitions = topics::create(&mut kafka.client("admin"), nemesis).await?.into();
         nemesis.until("the new topics", async || kafka.health().await).await?;
         if kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL) {
@@ -428,6 +433,10 @@ impl Workload for Kafka {
             UNCONFIRMED_EXPANSION => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
             _ => Err(Stop::Inconclusive(format!("the suite has no sequence {name}"))),
         }
+    }
+
+    async fn use_recovery(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        power_losses::of_follower(self, nemesis).await
     }
 
     fn begin_faults(&self) {

@@ -10,6 +10,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use tokio::time::sleep;
 
 use super::Shared;
+use super::admin::TEMPORARY;
 use super::client::{Client, Failure, TIMEOUT};
 use super::topics::Partition;
 use crate::wire::describe_quorum;
@@ -178,6 +179,14 @@ impl View {
             Some((format!("{topic}-{index}"), view.leader?))
         };
         all.filter_map(leader).chain(self.controller.map(|(node, _)| (MAIN_ROLE.to_owned(), node))).collect()
+    }
+
+    /// Whether any node names this one as the controller, or as a leader in a topic that lasts.
+    pub(super) fn leads_anything(&self, node: Node) -> bool {
+        let lasting =
+            self.nodes.values().flat_map(|it| &it.topics).filter(|(name, _)| !name.contains(TEMPORARY));
+        let leaders = lasting.flat_map(|(_, topic)| topic.partitions.values()).map(|it| it.leader);
+        leaders.chain([self.controller()]).any(|leader| leader == Some(node))
     }
 
     /// The other nodes must respond, and lead each partition that has one of them in its ISR.

@@ -117,8 +117,9 @@ impl ZooKeeper {
         };
         let mut path = String::new();
         let messages = nemesis.messages();
-        let held =
-            messages.map(|messages| Ok((messages, nemesis.record_rule("hold all ACK")?))).transpose()?;
+        let held = messages
+            .map(|messages| Ok::<_, Stop>((messages, nemesis.record_rule("hold all ACK")?)))
+            .transpose()?;
         let write = async || {
             let writes;
             (path, writes) = self.requests.large_updates();

@@ -183,6 +183,8 @@ impl Workload for ZooKeeper {
     }
 
     async fn start(context: Context<Op>, mut rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
+        // All kills or none: ZooKeeper never flushes what it finds in its log after a kill.
+        nemesis.set_power_losses(context.seed % 4 != 2);
         let nodes = context.nodes();
         let mut session = Session::new(&context, "main", TIMEOUT);
         session.user = Some("alice");

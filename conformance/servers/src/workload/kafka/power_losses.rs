@@ -1,0 +1,145 @@
+//! The power losses that Kafka promises to survive, although it acknowledges records without a flush.
+
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_suite::targets::Capability;
+use highwater_wire::ErrorCode;
+use tokio::time::Instant;
+
+use super::client::{Client, Failure, TIMEOUT, at_any_node};
+use super::lookups::range;
+use super::producers::{Batch, produce};
+use super::topics::{NewTopic, Partition, Policy, create_topic};
+use super::{Kafka, admin, batches, view};
+use crate::workload::recorder::lock;
+use crate::workload::schedule::FAILOVER;
+use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
+
+const SURVIVES: Requirement = (
+    "clients/recovery/9",
+    "that a power loss of all nodes keeps the metadata, and the records of a topic with flush.messages=1",
+);
+
+/// Only whole blocks are lost. So many records of the metadata log, and batches of a partition, fill more than one.
+const PADDING: usize = 100;
+const BATCHES: usize = 50;
+
+/// Kafka's sole voter commits just before it flushes.
+const FLUSHING: Duration = Duration::from_millis(200);
+
+const LOST_TAIL: &str = "lost-tail";
+
+/// The least time between two power losses of followers.
+const INTERVAL: Duration = Duration::from_secs(20);
+
+/// A broker that leads nothing loses the tails of its logs. Nothing else fails until it has caught up.
+///
+/// Kafka 4.3.1 does not survive this at a leader: it resumes its epochs with the shorter logs (`specs/verdicts/workloads.md`).
+pub(super) async fn of_follower(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    let is_due = Instant::now() >= *lock(&kafka.next_power_loss);
+    if !is_due || !nemesis.can(Capability::LostTails) || !nemesis.may_lose_data() {
+        return Ok(());
+    }
+    let follower = |all: Vec<_>| all.into_iter().find(|node| !lock(&kafka.shared.view).leads_anything(*node));
+    let Some(node) = follower(nemesis.all()) else { return Ok(()) };
+    nemesis.sleep(Duration::from_secs(1)).await?;
+    if kafka.health().await.is_err() || follower(vec![node]).is_none() {
+        return Ok(());
+    }
+    kafka.shared.context.statuses.record_sequence(LOST_TAIL, None);
+    nemesis.crash(&[node])?;
+    nemesis.start(&[node])?;
+    nemesis.sleep(Duration::from_secs(1)).await?;
+    nemesis.until("a node that lost power to catch up", async || kafka.health().await).await?;
+    *lock(&kafka.next_power_loss) = Instant::now() + INTERVAL;
+    Ok(())
+}
+
+/// Only the metadata must survive, and the records of a topic that flushes each write. So this comes before any other topic exists.
+pub(super) async fn of_all_nodes(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    let context = &kafka.shared.context;
+    // The report has one line for all power losses.
+    if !nemesis.can(Capability::LostTails) {
+        return Ok(());
+    }
+    context.statuses.record_sequence(LOST_TAIL, Some(Reason::NotDrawn));
+    // Larger clusters take longest as it is.
+    let completed = match context.nodes().len() {
+        ..=3 => play(kafka, nemesis).await?,
+        _ => Err(Reason::needs("a cluster of at most three nodes")),
+    };
+    context.statuses.record_sequence("power-outage", completed.err());
+    Ok(())
+}
+
+async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+    let mut client = kafka.client("setup");
+    let partition = match create(&mut client).await {
+        Ok(partition) => partition,
+        Err(failure) => return Ok(Err(format!("a topic with flush.messages=1: {failure}").into())),
+    };
+    let mut acknowledged = 0;
+    for _ in 0..BATCHES {
+        let write = async || write(&mut client, &partition).await.map_err(|failure| failure.to_string());
+        acknowledged += nemesis.until(&format!("a write to {partition}"), write).await?;
+    }
+    kafka.await_health(nemesis).await?;
+    nemesis.sleep(FLUSHING).await?;
+
+    let controller = || lock(&kafka.shared.view).controller();
+    nemesis.wait_for(TIMEOUT, async || controller().is_some()).await?;
+    let former = controller().filter(|_| nemesis.voters() >= 3);
+    nemesis.crash(&nemesis.all())?;
+    // The quorum's followers must have flushed too, so one of them is to lead.
+    if let Some(former) = former {
+        nemesis.start(&nemesis.others(former))?;
+        let limit = FAILOVER * kafka.shared.context.slowdown;
+        nemesis.wait_for(limit, async || controller() != Some(former)).await?;
+    }
+    nemesis.repair()?;
+    let end = async || {
+        view::health(&kafka.shared).await?;
+        partition.newest(&client).ok_or("no node lists its topic")?;
+        match range(&mut client, &partition).await.map_err(|failure| failure.to_string())? {
+            (_, end) if end < acknowledged => {
+                Err(format!("it has {end} of {acknowledged} acknowledged records"))
+            }
+            _ => Ok(()),
+        }
+    };
+    nemesis.require(SURVIVES, &format!("{partition} after a power loss of all nodes"), end).await?;
+    let delete = async || {
+        let node = client.any_node();
+        match admin::delete_topic(&mut client, node, &partition).await {
+            Ok(())
+            | Err(Failure::Code(ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => {
+                Ok(())
+            }
+            Err(failure) if failure.is_unsupported() => Ok(()),
+            Err(failure) => Err(failure.to_string()),
+        }
+    };
+    nemesis.until(&format!("the deletion of {}", partition.topic), delete).await.map(Ok)
+}
+
+async fn create(client: &mut Client) -> Result<Partition, Failure> {
+    let context = &client.shared.context;
+    let (name, replicas) = (format!("{}flushed", context.prefix), context.nodes().len());
+    let (padding, node) = (admin::metadata_records(&name, PADDING, 0), client.any_node());
+    if let Err(failure) = client.ask(node, padding, i16::MAX, TIMEOUT).await {
+        client.leave_out("padding the metadata log before a power loss", &failure);
+    }
+    let config = [("flush.messages".to_owned(), "1".to_owned())].into();
+    let topic = NewTopic { name, incarnation: 0, partitions: 1, replicas, config };
+    let id = at_any_node(client, async |client, node| create_topic(client, node, &topic).await).await?;
+    Ok(Partition::new(&topic.name, 0, id, 0, Policy::Nothing))
+}
+
+/// Returns the number of records.
+async fn write(client: &mut Client, partition: &Partition) -> Result<i64, Failure> {
+    let (node, epoch) = partition.known_leader(client)?;
+    let records = batches::draw(client, partition.policy);
+    let count = records.len() as i64;
+    produce(client, node, Batch::new(partition, records, epoch)).await.map(|()| count)
+}

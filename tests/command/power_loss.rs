@@ -1,0 +1,79 @@
+//! Power losses on real processes. The slow tests need a temporary directory on ext4.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::launch::{Launcher, until};
+use crate::support::{command, contains, fed, scratch, text, utf8};
+
+const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
+const COORDINATION: &str = include_str!("../../conformance/launch/coordination.toml");
+
+/// A node that flushes the first half of each file.
+const WRITER: &str = "[node]
+setup = 'head -c 65536 /dev/urandom > {{data}}/formatted'
+command = '''cd {{data}}
+for name in log.f log.10 other; do head -c 65536 /dev/urandom > $name; sync $name; done
+for name in log.f log.10 other; do head -c 65536 /dev/urandom >> $name; done
+touch ../written; exec sleep 600'''";
+
+/// The KiB that are left of each file.
+fn left_after(fault: &str, which: &str) -> [u64; 4] {
+    let mut launcher = Launcher::start(&format!("power_loss = '{which}'\n{WRITER}"), &["--down"]);
+    launcher.answer();
+    let started = launcher.order("start n1");
+    let directory = Path::new(started["nodes"][0]["directory"].as_str().expect("a directory"));
+    until("the node has written", || directory.join("written").exists());
+    assert_eq!(launcher.order(fault)["error"].as_str(), None);
+    let size = |name| fs::metadata(directory.join("data").join(name)).expect("a file").len() >> 10;
+    ["formatted", "log.f", "log.10", "other"].map(size)
+}
+
+#[test]
+#[ignore = "needs ext4: .ci/slow-tests"]
+fn slow_crash_loses_just_what_the_node_has_not_flushed() {
+    assert_eq!(left_after("kill n1", "all-files"), [64, 128, 128, 128]);
+    assert_eq!(left_after("crash n1", "all-files"), [64, 64, 64, 64]);
+    assert_eq!(left_after("crash n1", "last-segments"), [64, 128, 64, 128]);
+}
+
+#[test]
+fn crash_that_could_lose_nothing_is_refused_with_the_cure() {
+    let file = scratch("home").join("mine.toml");
+    for (head, cure) in [("", "add power_loss"), ("power_loss = 'all-files'", "set TMPDIR")] {
+        fs::write(&file, format!("{head}\n{WRITER}")).expect("a launch file");
+        let output = fed(command(&["launch", utf8(&file), "--down"]).env("TMPDIR", "/dev/shm"), "crash n1\n");
+        contains(&text(&output), &["a power loss", cure]);
+    }
+}
+
+/// The report of a workload that fails on one server whose flushes do nothing.
+fn without_flushes(launch: &str, flags: &str) -> String {
+    let home = scratch("home");
+    let source = "int fsync(int file) { return 0; } int fdatasync(int file) { return 0; }";
+    let built =
+        fed(Command::new("cc").args("-shared -fPIC -o lazy.so -x c -".split(' ')).current_dir(&home), source);
+    assert!(built.status.success(), "{}", text(&built));
+    let file = launch.replace("[node]\n", "[node]\nenv.LD_PRELOAD = '{{here}}/lazy.so'\n");
+    fs::write(home.join("mine.toml"), file).expect("a launch file");
+    let line = format!("conformance --target launch:mine.toml workload --nodes 1 --threads 1 {flags}");
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output));
+    text(&output)
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_never_flushes_fails() {
+    contains(
+        &without_flushes(REFERENCE, "--workload-time 1s"),
+        &["kill n1: a power loss", "clients/recovery/"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_coordination_server_that_never_flushes_fails() {
+    contains(&without_flushes(COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+}
