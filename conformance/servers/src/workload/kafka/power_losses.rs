@@ -33,7 +33,7 @@ const LOST_TAIL: &str = "lost-tail";
 /// The least time between two power losses of followers.
 const INTERVAL: Duration = Duration::from_secs(20);
 
-/// A broker that leads nothing loses the tails of its logs. Nothing else fails until it has caught up.
+/// A voter that leads nothing loses the tails of its logs. Nothing else fails until it has caught up.
 ///
 /// Kafka 4.3.1 does not survive this at a leader: it resumes its epochs with the shorter logs (`specs/verdicts/workloads.md`).
 pub(super) async fn of_follower(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
@@ -41,10 +41,12 @@ pub(super) async fn of_follower(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) ->
     if !is_due || !nemesis.can(Capability::LostTails) || !nemesis.may_lose_data() {
         return Ok(());
     }
-    let follower = |all: Vec<_>| all.into_iter().find(|node| !lock(&kafka.shared.view).leads_anything(*node));
-    let Some(node) = follower(nemesis.all()) else { return Ok(()) };
+    let follower =
+        |all: &[_]| all.iter().copied().find(|node| !lock(&kafka.shared.view).leads_anything(*node));
+    // An observer need not flush its metadata log, so it could return to a time when it led.
+    let Some(node) = follower(&nemesis.all()[..nemesis.voters()]) else { return Ok(()) };
     nemesis.sleep(Duration::from_secs(1)).await?;
-    if kafka.health().await.is_err() || follower(vec![node]).is_none() {
+    if kafka.health().await.is_err() || follower(&[node]).is_none() {
         return Ok(());
     }
     kafka.shared.context.statuses.record_sequence(LOST_TAIL, None);
