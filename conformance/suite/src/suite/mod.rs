@@ -127,20 +127,21 @@ pub fn run(
     if target.starts_processes && threads > 1 {
         order.sort_by_key(|place| Reverse(likely_seconds(&items[*place].scenario)));
     }
-    let (next, done, violated, crowded) = Default::default();
-    let shared = Shared { target, items, order, options, observer, next, done, violated, crowded };
+    let (next, done, violated, crowded, too_slow) = Default::default();
+    let shared = Shared { target, items, order, options, observer, next, done, violated, crowded, too_slow };
     let results: Mutex<Vec<Option<CaseReport>>> = Mutex::new(vec![None; items.len()]);
     let keep = |place: usize, case: CaseReport| {
         results.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(case);
     };
-    std::thread::scope(|scope| {
-        for _ in 1..threads {
-            scope.spawn(|| shared.work(None, &keep));
-        }
-        shared.work(Some(first), &keep);
-    });
-    if target.starts_processes && threads > 1 {
-        shared.play_crowded_alone(&keep);
+    let (mut first, mut pauses) = (Some(first), target.starts_processes && threads > 1);
+    while shared.next.load(Ordering::Relaxed) < items.len() && shared.goes_on() {
+        std::thread::scope(|scope| {
+            for _ in 1..threads {
+                scope.spawn(|| shared.work(None, pauses, &keep));
+            }
+            shared.work(first.take(), pauses, &keep);
+        });
+        pauses = pauses && shared.play_crowded_alone(&keep);
     }
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     let cases = results.into_iter().zip(items).map(|(case, item)| {
@@ -173,6 +174,9 @@ fn likely_seconds(scenario: &Scenario) -> usize {
     scenario.steps.iter().map(|line| of(&line.step)).sum()
 }
 
+/// If so many cases are too slow at once, and the first of them fails alone, the run ends.
+const TOO_SLOW_MAX: usize = 3;
+
 struct Shared<'a> {
     target: &'a Target,
     items: &'a [Item],
@@ -185,6 +189,8 @@ struct Shared<'a> {
     violated: AtomicBool,
     /// The places of the cases that got no system, or found the machine too slow.
     crowded: Mutex<Vec<usize>>,
+    /// How many of them found it too slow.
+    too_slow: AtomicUsize,
 }
 
 impl Shared<'_> {
@@ -192,9 +198,9 @@ impl Shared<'_> {
         self.observer.goes_on() && !(self.options.fail_fast && self.violated.load(Ordering::Relaxed))
     }
 
-    /// Plays cases until none are left.
-    fn work(&self, mut builder: Option<Box<dyn Builder>>, keep: &dyn Fn(usize, CaseReport)) {
-        while self.goes_on() {
+    /// Plays cases until none are left, or until one should be played alone.
+    fn work(&self, mut builder: Option<Box<dyn Builder>>, pauses: bool, keep: &dyn Fn(usize, CaseReport)) {
+        while self.goes_on() && !(pauses && self.too_slow.load(Ordering::Relaxed) > 0) {
             let Some(&place) = self.order.get(self.next.fetch_add(1, Ordering::Relaxed)) else { return };
             let case = self.case(place, &mut builder);
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
@@ -203,19 +209,28 @@ impl Shared<'_> {
         }
     }
 
-    /// Plays the cases again that the other systems may have kept from a verdict, as long as that helps.
-    fn play_crowded_alone(&self, keep: &dyn Fn(usize, CaseReport)) {
+    /// Plays the cases again that the other systems may have kept from a verdict, as long as that helps. Returns whether it has.
+    fn play_crowded_alone(&self, keep: &dyn Fn(usize, CaseReport)) -> bool {
+        let too_slow = self.too_slow.swap(0, Ordering::Relaxed);
         let places = std::mem::take(&mut *self.crowded.lock().unwrap_or_else(PoisonError::into_inner));
         let mut builder = None;
-        for place in places.into_iter().take_while(|_| self.goes_on()) {
+        for (number, place) in places.into_iter().enumerate().take_while(|_| self.goes_on()) {
             let case = self.case(place, &mut builder);
+            // Servers that spin overload the machine themselves. Each further case would take minutes.
+            if let Some(used) = builder.take_if(|_| case.violates && number == 0 && too_slow >= TOO_SLOW_MAX)
+            {
+                let why =
+                    "which fails alone, after several cases found the machine too slow; try --threads 1";
+                self.target.knowledge.halt(used.as_ref(), format!("not played after {}, {why}", case.id));
+            }
             let has_helped = case.verdict != Verdict::Inconclusive;
-            self.observer.played(&case, self.items.len(), self.items.len());
+            self.observer.played(&case, self.done.load(Ordering::Relaxed), self.items.len());
             keep(place, case);
             if !has_helped {
-                return;
+                return false;
             }
         }
+        true
     }
 
     fn case(&self, place: usize, builder: &mut Option<Box<dyn Builder>>) -> CaseReport {
@@ -243,6 +258,7 @@ impl Shared<'_> {
         if has_no_system || played.verdict.was_too_slow() {
             self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push(place);
         }
+        self.too_slow.fetch_add(played.verdict.was_too_slow().into(), Ordering::Relaxed);
         let reporter = Reporter { target: self.target, options: self.options };
         let mut case =
             reporter.report(reduced.as_ref().unwrap_or(item), &played, began.elapsed().as_secs_f64());

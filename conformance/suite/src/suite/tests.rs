@@ -233,3 +233,45 @@ fn progress_is_judged_even_if_no_view_changes() {
     let play::Verdict::Fail(failure) = played.verdict else { panic!("{:?}", played.verdict) };
     assert_eq!(failure.invariant.as_deref(), Some("kraft/snapshot/2"));
 }
+
+/// The verdicts of five cases with this step, of which the first three find the machine too slow, each on its own thread.
+fn after_an_overload(step: &str) -> Vec<Verdict> {
+    struct MainThreadWaits(AtomicUsize, AtomicBool, std::thread::ThreadId);
+
+    impl Observer for MainThreadWaits {
+        fn played(&self, _: &CaseReport, done: usize, _: usize) {
+            self.0.fetch_max(done, Ordering::SeqCst);
+        }
+
+        fn goes_on(&self) -> bool {
+            // The first call comes before the other threads start.
+            let waits = std::thread::current().id() == self.2 && self.1.swap(true, Ordering::SeqCst);
+            while waits && self.0.load(Ordering::SeqCst) < TOO_SLOW_MAX {
+                std::thread::yield_now();
+            }
+            true
+        }
+    }
+
+    let (made, together) = (AtomicUsize::new(0), std::sync::Barrier::new(TOO_SLOW_MAX));
+    let target = Target::of_processes("odd", move || {
+        if (1..=TOO_SLOW_MAX).contains(&made.fetch_add(1, Ordering::SeqCst)) {
+            together.wait();
+            return Err(play::SLOW.to_owned());
+        }
+        Ok(Box::new(Odd))
+    });
+    target.knowledge.at_once.get_or_init(|| TOO_SLOW_MAX + 1);
+    let items = ["T-01", "T-02", "T-03", "T-04", "T-05"].map(|id| item(id, "must", step));
+    let observer = MainThreadWaits(0.into(), false.into(), std::thread::current().id());
+    let report = run(&target, &items, &Options::default(), &observer).expect("a run");
+    report.cases.iter().map(|case| case.verdict).collect()
+}
+
+#[test]
+fn overload_ends_the_run_only_if_a_case_fails_alone_too() {
+    assert_eq!(after_an_overload("append n1 x"), [Verdict::Pass; 5]);
+    let mut verdicts = after_an_overload("append n1 refuse");
+    verdicts.retain(|verdict| *verdict != Verdict::Skip);
+    assert_eq!(verdicts, [Verdict::Fail]);
+}
