@@ -21,6 +21,9 @@ use crate::workload::schedule::{MATCH, rule_for};
 const TIME: Duration = Duration::from_secs(38);
 const CHANGES: u32 = 64;
 
+/// How often a minority joins a stalled leader in any case. A slow server misses the moment.
+const STALLED_JOINS: u32 = 2;
+
 /// How many batches of writes a quorum may get. The most exceed some of the drawn `commitLogCount` and `snapCount`.
 const BATCHES: [usize; 10] = [0, 0, 0, 1, 1, 1, 3, 12, 25, 80];
 
@@ -48,7 +51,16 @@ impl ZooKeeper {
         let end = Instant::now() + TIME / share;
         let spent = self.rejoin(nemesis).await?;
         let mut leader = self.require_service(nemesis, &all, 1).await?;
-        for _ in (spent..CHANGES / share).take_while(|_| Instant::now() < end) {
+        // Few ensembles have a minority of two voters, and the random changes seldom come to this.
+        let minority = (self.context.voters - 1) / 2;
+        let joins = if minority > 1 && nemesis.has_proxies() { STALLED_JOINS } else { 0 };
+        for _ in 0..joins {
+            let mut quorum = nemesis.others(leader);
+            let away = Vec::from_iter(quorum.drain(..minority - 1).chain([leader]));
+            self.join_stalled_leader(nemesis, leader, &quorum, &away).await?;
+            leader = self.require_service(nemesis, &quorum, 1).await?;
+        }
+        for _ in (spent + joins..CHANGES / share).take_while(|_| Instant::now() < end) {
             let quorum = self.change_quorum(nemesis, leader).await?;
             let batches = self.requests.pick(&BATCHES);
             leader = self.require_service(nemesis, &quorum, batches).await?;
