@@ -14,7 +14,7 @@ const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
 /// Runs the workload on one broker that `script` starts, in `home`. The only faults are kills.
 fn run_on_one_broker(home: &Path, script: &str, flags: &[&str]) -> Output {
     assert!(REFERENCE.contains(START));
-    let file = REFERENCE.replace(START, &format!("command = '''{script}'''"));
+    let file = REFERENCE.replace(START, &format!("command = '''{script}'''")).replace("power_loss", "#");
     fs::write(home.join("mine.toml"), format!("nodes = 1\nfaults = ['kill']\n{file}"))
         .expect("a launch file");
     let mut run = command(&[
