@@ -19,12 +19,12 @@ from .judge import KILLED, Judge, Result, Results
 from .listing import HALVES, Mutant, half, shuffled
 from .planted import bugs_of
 from .process import STOP
-from .report import line_of, read_labels, report, report_planted
+from .report import INVISIBLE, line_of, read_labels, report, report_planted
 from .sampled import build_servers, key
 from .server_judge import Run, ServerJudge
 from .subjects import REFERENCE, SERVERS, SUBJECTS, TIKV, Subject
 
-SERVER_OPTIONS = ("planted", "simulated", "or_real", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
+SERVER_OPTIONS = ("planted", "visible", "simulated", "or_real", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
 # Twice the time that the default run may take.
 LIMIT_SECONDS = 600
 # How long a simulated cluster gets faults.
@@ -62,6 +62,7 @@ def parse() -> argparse.Namespace:
     add("--keep", action="store_true", help="use the last build, even if the sources have changed")
     server = parser.add_argument_group("for broker and coordination").add_argument
     server("--planted", action="store_true", help="the planted bugs instead of the mechanical mutants")
+    server("--visible", action="store_true", help="leave out the sample's mutants whose labels say that no client sees them")
     server("--simulated", action="store_true", help="run the workload on simulated servers: quicker, and repeatable")
     server("--or-real", action="store_true", help="where the simulation hangs or does not reach a mutant, play one cluster of real processes")
     server("--clusters", type=positive, metavar="N", help="how many are simulated (default: for as much time under faults as a real run has on two cores)")
@@ -179,6 +180,10 @@ def score(arguments: argparse.Namespace) -> bool:
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM):
         signal.signal(number, lambda *_: STOP.set())
     judge, sample = judge_for(work, subject, arguments), population[: sample_size(subject, arguments)]
+    if arguments.visible:
+        sample = [mutant for mutant in sample if not labels.get(mutant.name, "").startswith(INVISIBLE)]
+        if not sample:
+            raise Failure("--visible leaves no mutant")
     if arguments.show and isinstance(judge, ServerJudge):
         raise SystemExit(judge.show(sample[0]))
     if not arguments.report:

@@ -13,6 +13,7 @@ from .subjects import Subject
 
 SURVIVORS = ROOT / "tests/mutants.survivors"
 EXCUSED = ("equivalent:", "harmless:")
+INVISIBLE = (*EXCUSED, "other-setup:")
 UNLABELLED = "UNLABELLED"
 
 
