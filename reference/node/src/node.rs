@@ -107,7 +107,7 @@ impl<D: Disk> Node<D> {
         seed: u64,
         now: Instant,
     ) -> Result<Self, OpenError> {
-        crate::open::open(config, None, rules, disk, seed, now)
+        crate::open::open(config, None, rules, rules.quorum.into(), disk, seed, now)
     }
 
     /// Handles an input at time `now`, which must never go backwards.

@@ -36,6 +36,7 @@ pub(crate) fn open<D: Disk>(
     config: NodeConfig,
     contacts: Option<Vec<NodeId>>,
     rules: Rules,
+    quorum_rules: quorum::QuorumRules,
     disk: D,
     seed: u64,
     now: Instant,
@@ -51,7 +52,7 @@ pub(crate) fn open<D: Disk>(
         store::open(&config, &disk)?;
     let mut ports = Ports::new(now, Rng::new(seed));
     let opened =
-        open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports);
+        open_metadata(&config, membership, quorum_rules, &directory, election, latest_snapshot, &mut ports);
     let (metadata, bootstrap) = match opened {
         Ok(opened) => opened,
         Err(refusal) => return Err(store::give_up(&directory, refusal)),
@@ -148,7 +149,7 @@ fn check(config: &NodeConfig, membership: &Membership) -> Result<(), OpenError> 
 fn open_metadata<D: Disk>(
     config: &NodeConfig,
     mut membership: Membership,
-    rules: quorum::Rules,
+    rules: quorum::QuorumRules,
     directory: &DataDirectory<D>,
     mut election: ElectionState,
     latest: Option<SnapshotId>,
@@ -177,7 +178,7 @@ fn open_metadata<D: Disk>(
         election.voted = election.voted.map(|voted| if voted.id == me.id { me } else { voted });
     }
     let core =
-        Quorum::open_with(settings, membership, rules, election, log.view().clone(), latest, rng, ports.now);
+        Quorum::open_under(settings, membership, rules, election, log.view().clone(), latest, rng, ports.now);
     let core = core.map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
     let settings = LogSettings {
         fetch_bytes_max: config.quorum_fetch_max_bytes,

@@ -1,7 +1,7 @@
 //! Quorum voter changes (KIP-853) and controller registration (KIP-919).
 
 use highwater_core::controller::RegisterControllerRecord;
-use highwater_core::quorum::{ChangeError, ReplicaKey, VoterChange};
+use highwater_core::quorum::{ChangeError, QuorumRules, ReplicaKey, VoterChange};
 use highwater_core::{Extent, Instant, NodeId};
 use highwater_log::disk::Disk;
 
@@ -26,7 +26,21 @@ impl<D: Disk> Node<D> {
         seed: u64,
         now: Instant,
     ) -> Result<Self, OpenError> {
-        crate::open::open(config, Some(contacts), rules, disk, seed, now)
+        Self::open_under(config, contacts, rules, rules.quorum.into(), disk, seed, now)
+    }
+
+    /// Like [`Node::open_with_contacts`]. `quorum_rules` replace [`Rules::quorum`], which lacks those of voter changes.
+    #[doc(hidden)]
+    pub fn open_under(
+        config: NodeConfig,
+        contacts: Vec<NodeId>,
+        rules: Rules,
+        quorum_rules: QuorumRules,
+        disk: D,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, OpenError> {
+        crate::open::open(config, Some(contacts), rules, quorum_rules, disk, seed, now)
     }
 
     /// The level of [`KRAFT_FEATURE`] in this node's log.

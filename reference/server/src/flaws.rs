@@ -1,12 +1,13 @@
 //! `highwater.flaw`: switches one flaw on, in a build with the feature `flaws`.
 
-use highwater_core::{group, producer, transaction};
+use highwater_core::{group, producer, quorum, transaction};
 
 use crate::config::ServerConfig;
 
 /// The rules of the cores that can have a flaw in a server. `Default` is the correct protocol.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Flaws {
+    pub(crate) quorum: quorum::QuorumRules,
     pub(crate) group: group::Rules,
     pub(crate) producer: producer::Rules,
     pub(crate) transaction: transaction::Rules,
@@ -29,6 +30,7 @@ impl Flaws {
     fn named(name: &str) -> Result<Self, String> {
         let mut choice = Choice { name, is_found: false, known: Vec::new() };
         let flaws = Self {
+            quorum: choice.rules(quorum::QUORUM_FLAWS),
             group: choice.rules(group::FLAWS),
             producer: choice.rules(producer::FLAWS),
             transaction: choice.rules(transaction::FLAWS),

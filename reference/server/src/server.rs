@@ -482,9 +482,8 @@ async fn open_node(
     let handle = agent.as_ref().map(|(_, (handle, _))| handle.clone());
     let routes = |node: NodeHandle| Routes { tcp: peers(node), agent: handle.clone() };
     let directory = config.log_directory.display();
-    let contacts = controllers.contacts();
-    let open =
-        move |now| Node::open_with_contacts(node_config, contacts, Rules::default(), disk, seed(), now);
+    let (contacts, rules) = (controllers.contacts(), Flaws::of(config).map_err(StartError)?.quorum);
+    let open = move |now| Node::open_under(node_config, contacts, Rules::default(), rules, disk, seed(), now);
     let trace_file = config.quorum_trace_file.clone();
     let node =
         spawn(origin, config.limits.queued_requests_max, trace_file, controllers, connectors, open, routes)
