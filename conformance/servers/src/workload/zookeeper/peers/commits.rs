@@ -26,16 +26,20 @@ fn create_session(session: i64) -> Vec<u8> {
 }
 
 impl Peers {
+    /// Makes the leader propose something. `number` tells the sessions of an epoch apart.
+    pub(super) async fn request_session(&self, link: &mut Link, number: i64) -> Played {
+        let session = (i64::from(LEADER) << 56) + (self.accepted.end() << 32) + number;
+        link.send(packet::REQUEST, -1, Some(create_session(session))).await
+    }
+
     /// All acknowledge one proposal, and all but [`LEADER`] the next. Neither an observer makes up for it, nor a repeated ACK, nor
     /// a second connection. Returns whether the second proposal is committed all the same.
     pub(super) async fn withhold_commit(&mut self, learners: &mut Learners) -> Played<bool> {
         let (Learners { decisive, others }, epoch) = (learners, *self.accepted.end());
         let [first, second] = [1, 2].map(|counter| (epoch << 32) + counter);
         // Expired sessions may take these zxids first, which serves as well.
-        for zxid in [first, second] {
-            decisive
-                .send(packet::REQUEST, -1, Some(create_session((i64::from(LEADER) << 56) + zxid)))
-                .await?;
+        for number in [1, 2] {
+            self.request_session(decisive, number).await?;
         }
         decisive.skip_to("PROPOSAL", packet::PROPOSAL, second).await?;
         for (peer, link) in others.iter_mut() {
@@ -66,8 +70,8 @@ impl Peers {
         decisive.skip_to("COMMIT", packet::COMMIT, second).await.map(|_| false)
     }
 
-    /// These learners are no quorum, however many connections they answer pings on.
-    pub(super) async fn follow_as_minority(&mut self, links: &mut [(Node, Link)]) -> Played {
+    /// The leader must step down, however many connections these learners answer pings on.
+    pub(super) async fn only_answer_pings(&mut self, links: &mut [(Node, Link)]) -> Played {
         for (_, link) in links {
             // It may have closed any of them.
             drop(link.follow(LATER_ANSWER).await);

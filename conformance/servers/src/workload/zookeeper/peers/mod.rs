@@ -68,6 +68,10 @@ const COMMITS_IN_TIME: Requirement = (
 );
 const STEPS_DOWN: Requirement =
     ("zab/broadcast/6", "that a leader steps down when only a minority of voters follows it");
+const DROPS_LATE: Requirement = (
+    "zab/broadcast/6",
+    "that a leader drops followers that answer pings, and leave a proposal unacknowledged",
+);
 const KEEPS_EPOCHS: Requirement = ("zab/log/1", "that the accepted and current epochs outlast a restart");
 
 type Played<T = ()> = Result<T, String>;
@@ -215,9 +219,28 @@ async fn follow(
         return Err(Stop::Violated(COMMITS, found));
     }
     drop(learners.decisive);
-    let steps_down = async || peers.follow_as_minority(&mut learners.others).await;
+    let steps_down = async || peers.only_answer_pings(&mut learners.others).await;
     nemesis.require(STEPS_DOWN, &what("step down"), steps_down).await?;
+    ignore_proposal(peers, nemesis, client_address).await?;
     Ok(is_early.map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}").into()))
+}
+
+/// A follower whose disk hangs still answers pings. If its leader waited for it, no write would ever get a response.
+async fn ignore_proposal(
+    peers: &mut Peers,
+    nemesis: &mut Nemesis<'_, Op>,
+    client_address: &str,
+) -> Result<(), Stop> {
+    let propose = async || {
+        let mut learners = peers.withhold_establishment(client_address).await?;
+        peers.request_session(&mut learners.decisive, 1).await?;
+        learners.others.push((LEADER, learners.decisive));
+        Ok(learners.others)
+    };
+    let mut links = nemesis.require(ESTABLISHES, &what("wait for a quorum"), propose).await?;
+    nemesis
+        .require(DROPS_LATE, &what("give them up"), async || peers.only_answer_pings(&mut links).await)
+        .await
 }
 
 fn restart(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
