@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::messages::{QuorumRequest, Replica};
 use super::{FAR, Halt, PATIENCE, Peers, is_unencoded, played_uuid};
 use crate::probe::OBSERVER;
-use crate::workload::Requirement;
 use crate::workload::deadline::POLL;
+use crate::workload::{Reason, Requirement};
 
 const COMMITS: Requirement =
     ("kraft/commit/3", "that a leader commits what a majority of the voters has, and no more");
@@ -101,6 +101,8 @@ impl Peers<'_, '_> {
 
         // No record has epoch 0. At the log's start, only the snapshot can show that.
         let start = self.fetch(self.cluster.fetch(observer(0), epoch, (epoch, FAR))).await?.log_start_offset;
+        let lack = (start <= 0).then(|| Reason::needs("a controller that has deleted the start of its log"));
+        self.client.shared.context.statuses.record_sequence("fetch-at-log-start", lack);
         let at_start = [(0, start), (0, start + 1)].into_iter().filter(|_| start > 0);
         for log in [(epoch - 1, end), (epoch, FAR)].into_iter().chain(at_start) {
             for follower in &followers {
