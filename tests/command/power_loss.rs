@@ -39,6 +39,18 @@ fn slow_crash_loses_just_what_the_node_has_not_flushed() {
 }
 
 #[test]
+#[ignore = "needs ext4: .ci/slow-tests"]
+fn slow_power_loss_that_concerns_no_file_is_left_out() {
+    let home = scratch("home");
+    let elsewhere = COORDINATION
+        .replace("dataDir={{data}}", "dataDir={{dir}}/elsewhere")
+        .replace("data/myid", "elsewhere/myid");
+    fs::write(home.join("mine.toml"), elsewhere).expect("a launch file");
+    let output = fed(command(&["launch", "mine.toml", "--nodes", "1"]).current_dir(&home), "crash n1\n");
+    contains(&text(&output), &["a power loss: no node has written a file below {{data}}"]);
+}
+
+#[test]
 fn crash_that_could_lose_nothing_is_refused_with_the_cure() {
     let file = scratch("home").join("mine.toml");
     for (head, cure) in [("", "add power_loss"), ("power_loss = 'all-files'", "set TMPDIR")] {

@@ -62,9 +62,8 @@ pub(crate) fn lose_unflushed(directory: &Path, which: PowerLoss) -> io::Result<u
     let mut count = 0;
     for_each_folder(directory, &mut |mut paths| {
         if which == PowerLoss::LastSegments {
-            let place = |path: &PathBuf| place(path.file_name()?.to_str()?);
-            paths.retain(|path| place(path).is_some());
-            paths.sort_by_key(place);
+            paths.retain(|path| place_of(path).is_some());
+            paths.sort_by_key(|path| place_of(path));
             // What survives this power loss must survive the next, also if a truncation makes its segment the last.
             paths.drain(..paths.len().saturating_sub(1)).try_for_each(|path| flush(&path))?;
         }
@@ -76,6 +75,22 @@ pub(crate) fn lose_unflushed(directory: &Path, which: PowerLoss) -> io::Result<u
         })
     })?;
     Ok(count)
+}
+
+/// Whether a power loss concerns any file but these, which the server did not write.
+pub(crate) fn concerns_any(directory: &Path, which: PowerLoss, given: &[PathBuf]) -> io::Result<bool> {
+    let is_concerned =
+        |path: &PathBuf| !given.contains(path) && (which == PowerLoss::AllFiles || place_of(path).is_some());
+    let mut is_found = false;
+    for_each_folder(directory, &mut |paths| {
+        is_found |= paths.iter().any(is_concerned);
+        Ok(())
+    })?;
+    Ok(is_found)
+}
+
+fn place_of(path: &Path) -> Option<u64> {
+    place(path.file_name()?.to_str()?)
 }
 
 /// For the files that the server did not write itself.

@@ -109,6 +109,15 @@ impl Instance<'_> {
             .map_err(|error| self.broken(format!("cannot lose its unflushed data: {error}")))
     }
 
+    /// See [`power_loss::concerns_any`]. A folder that vanishes meanwhile shows that the node uses its directory.
+    pub(super) fn has_files_for(&self, which: PowerLoss) -> Result<bool, Fault> {
+        match power_loss::concerns_any(&self.scope().site().dir.join("data"), which, &self.unchanged_files())
+        {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+            found => found.map_err(|error| self.broken(format!("cannot list its data: {error}"))),
+        }
+    }
+
     /// The files that are still as [`Self::prepare`] wrote them.
     pub(super) fn unchanged_files(&self) -> Vec<PathBuf> {
         let is_unchanged =

@@ -341,9 +341,29 @@ impl Nodes {
         self.launch.power_loss().map_err(|why| Fault::Unsupported(format!("a power loss: {why}")))
     }
 
+    /// Why a power loss would be a mere kill. One node without such files may just be new, so this looks at all.
+    pub(crate) fn nothing_to_lose(&self) -> Result<Option<&'static str>, Fault> {
+        let which = self.power_loss()?;
+        for id in self.with_processes() {
+            if self.instance(ProcessRef::Node(id)).has_files_for(which)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(match which {
+            PowerLoss::AllFiles => {
+                "no node has written a file below {{data}}; let them keep their data there"
+            }
+            PowerLoss::LastSegments => {
+                "no file below {{data}} is named OFFSET.log or log.ZXID; keep the logs there, or try power_loss = \"all-files\""
+            }
+        }))
+    }
+
     /// A node that is down can lose power too.
     fn crash(&mut self, id: i32) -> Result<(), Fault> {
-        self.power_loss()?;
+        if let Some(why) = self.nothing_to_lose()? {
+            return Err(Fault::Unsupported(format!("a power loss: {why}")));
+        }
         if self.processes.contains_key(&ProcessRef::Node(id)) {
             self.kill(id)?;
         }

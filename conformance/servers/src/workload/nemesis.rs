@@ -156,8 +156,14 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Returns a line for the history.
     fn lose_power(&self, down: &[Node]) -> Result<Option<String>, Stop> {
-        let servers = self.nodes.as_ref().filter(|_| self.has_power_losses);
-        Ok(servers.map(|servers| servers.lose_unflushed(down)).transpose()?)
+        let Some(servers) = self.nodes.as_ref().filter(|_| self.has_power_losses) else { return Ok(None) };
+        if let Servers::Launched(nodes) = servers
+            && let Some(why) = nodes.nothing_to_lose()?
+        {
+            self.context.statuses.leave_out(format!("power losses ({why})"));
+            return Ok(None);
+        }
+        Ok(Some(servers.lose_unflushed(down)?))
     }
 
     /// This and the other faults pass over nodes and links that are in that state already.

@@ -11,7 +11,7 @@ use super::client::{Client, Failure, TIMEOUT, at_any_node};
 use super::lookups::range;
 use super::producers::{Batch, produce};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
-use super::{Kafka, admin, batches, view};
+use super::{Kafka, admin, batches};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::FAILOVER;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
@@ -100,8 +100,8 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
         nemesis.wait_for(limit, async || controller() != Some(former)).await?;
     }
     nemesis.repair()?;
+    kafka.await_health(nemesis).await?;
     let end = async || {
-        view::health(&kafka.shared).await?;
         partition.newest(&client).ok_or("no node lists its topic")?;
         match range(&mut client, &partition).await.map_err(|failure| failure.to_string())? {
             (_, end) if end < acknowledged => {
