@@ -81,7 +81,7 @@ impl Cluster {
         // These settings leave topics that a later scenario could run into.
         self.is_clean &= !settings.exact_names && !settings.auto_create;
         self.wire.settings = settings;
-        self.nodes.iter_mut().for_each(|nodes| nodes.is_used = true);
+        self.nodes.iter_mut().for_each(Nodes::begin_use);
         self
     }
 

@@ -168,7 +168,7 @@ impl Builder for StartedEnsemble {
         let config = self.starter.launch.admit(ids.len(), config)?;
         let runtime = runtime()?;
         let mut nodes = self.servers(&runtime, &ids, &config)?;
-        nodes.is_used = true;
+        nodes.begin_use();
         let addresses = addresses(&nodes);
         Ok(Box::new(Ensemble::new(runtime, addresses, Some(nodes), self.kept.clone(), self.rules, clients)?))
     }

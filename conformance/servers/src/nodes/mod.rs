@@ -6,6 +6,7 @@ mod footprint;
 mod instance;
 mod layout;
 mod logs;
+mod spinning;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -33,6 +34,7 @@ pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
 pub(crate) use logs::Logs;
+use spinning::SpinWatch;
 
 /// The environment variable that names a directory in which to keep the logs.
 const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
@@ -72,6 +74,8 @@ pub(crate) struct Nodes {
     pub(crate) is_used: bool,
     /// How the process ended that [`Self::check`] last reported.
     pub(crate) exit: Option<Exit>,
+    /// Set once a scenario or a workload uses them.
+    spin_watch: Option<SpinWatch>,
     // Fields are dropped in this order: processes before their network and their files.
     processes: BTreeMap<ProcessRef, Process>,
     cuts: Option<Cuts>,
@@ -131,6 +135,7 @@ impl Nodes {
             peers: BTreeMap::new(),
             is_used: false,
             exit: None,
+            spin_watch: None,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
             layout,
@@ -168,6 +173,11 @@ impl Nodes {
     fn instance(&self, who: ProcessRef) -> Instance<'_> {
         let network = self.cuts.as_ref().and_then(|cuts| cuts.network.as_ref());
         Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, network }
+    }
+
+    /// Called when a scenario or a workload begins on them.
+    pub(crate) fn begin_use(&mut self) {
+        (self.is_used, self.spin_watch) = (true, Some(SpinWatch::default()));
     }
 
     /// The nodes that have their own process.
@@ -259,13 +269,13 @@ impl Nodes {
     }
 
     /// # Errors
-    /// If a node or service exited unexpectedly, or a cut leaks.
+    /// If a node or service exited unexpectedly, a cut leaks, or the cluster must leave the machine to [another](spinning).
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
         self.processes.keys().try_for_each(|who| self.instance(*who).limit_output())?;
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
-            return self.audit_if_due();
+            return self.check_spinning().and_then(|()| self.audit_if_due());
         };
         self.processes.remove(&who);
         self.exit = ended.as_ref().ok().map(|status| Exit::from(*status));
@@ -297,6 +307,7 @@ impl Nodes {
 
     pub(crate) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         let id = node.0.into();
+        self.spin_watch.iter_mut().for_each(SpinWatch::note_fault);
         match injection {
             Injection::Kill => self.kill(id),
             Injection::Stop => self.stop(id),
@@ -462,6 +473,7 @@ impl Nodes {
 
     /// Undoes all faults, so that all nodes are running and connected.
     pub(crate) fn repair(&mut self) -> Result<(), Fault> {
+        self.spin_watch = None;
         self.messages().inspect(Messages::discard_all);
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;

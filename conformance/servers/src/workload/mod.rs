@@ -35,6 +35,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_client::Connector;
 use highwater_conformance_history::operation::{Node, Protocol};
+use highwater_conformance_suite::play::SLOW;
 use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Capability, Fault};
@@ -112,7 +113,10 @@ enum Stop {
 
 impl From<Fault> for Stop {
     fn from(fault: Fault) -> Self {
-        Self::Inconclusive(fault.to_string())
+        match fault {
+            Fault::Broken(why) if why.starts_with(SLOW) => Self::Overloaded(why),
+            fault => Self::Inconclusive(fault.to_string()),
+        }
     }
 }
 

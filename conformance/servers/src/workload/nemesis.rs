@@ -444,7 +444,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             {
                 return Err(Stop::Violated(KEEPS_RUNNING, why));
             }
-            Err(fault) => fault.to_string(),
+            Err(fault) => return Err(fault.into()),
             Ok(()) if !(self.goes_on)() => "the run was interrupted".to_owned(),
             Ok(()) if self.context.recorder.is_full() => {
                 "the servers returned more data than a history can hold".to_owned()

@@ -364,7 +364,7 @@ fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Clust
             ids.insert(member.0.into(), wire.broker_id(member)?);
         }
     }
-    nodes.is_used = true;
+    nodes.begin_use();
     let addresses = places.iter().map(|(node, place)| (*node, place.broker_address())).collect();
     let controllers =
         places.iter().filter_map(|(node, place)| Some((*node, place.controller_address()?))).collect();

@@ -22,7 +22,7 @@ pub(super) struct Pool<'a> {
 
 /// Starts the threads, passes them to `search`, and stops them afterwards.
 pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnOnce(&Pool<'_>) -> T) -> T {
-    let Runner { target, options, observer, threads, .. } = *runner;
+    let Runner { target, options, threads, .. } = *runner;
     let (can, known) = (&runner.can, &runner.plan.known);
     let (jobs, waiting) = channel::<(usize, Job, Instant)>();
     let (done, runs) = channel();
@@ -36,7 +36,7 @@ pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnO
                 while let Ok((place, job, deadline)) = next() {
                     let wanted = place < failed.load(Ordering::Relaxed)
                         && Instant::now() < deadline
-                        && observer.goes_on();
+                        && runner.goes_on();
                     let run = wanted.then(|| {
                         let mut attempt = || play(domain, target, &job, &mut builder, options.seed);
                         match timing::is_real_time(target, can, &job.head) {
@@ -44,7 +44,11 @@ pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnO
                             false => attempt(),
                         }
                     });
-                    if run.as_ref().and_then(|run| known.new_failure(&run.verdict)).is_some() {
+                    let is_last = |Run { verdict, .. }: &Run| {
+                        known.new_failure(verdict).is_some()
+                            || runner.is_beside_workload && matches!(verdict, Verdict::Inconclusive { .. })
+                    };
+                    if run.as_ref().is_some_and(is_last) {
                         failed.fetch_min(place, Ordering::Relaxed);
                     }
                     if done.send((place, job, run)).is_err() {

@@ -95,7 +95,11 @@ impl Runner<'_> {
             let (long, short) = (run.steps.len(), shrunk.steps.len());
             case.because =
                 Some(format!("a schedule of {long} steps fails; {short} are left after shrinking"));
-            let verdict = match self.replay(shrunk) {
+            let replayed = match self.is_slow_to_repeat(run) {
+                true => Err("it is not shrunk or replayed, since each attempt would wait as long".to_owned()),
+                false => self.replay(shrunk),
+            };
+            let verdict = match replayed {
                 Ok((written, played)) => {
                     let (target, repeat) = (self.target, &case.repeat);
                     let subject = target.subject(part.id, &written, repeat);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 
 use super::archive::Archive;
-use super::domain::{Job, scenario};
+use super::domain::{Job, Run, scenario};
 use super::part::{Kind, SEARCH_LIVE};
 use super::pool::{self, Pool};
 use super::report::{self, Done};
@@ -18,6 +18,7 @@ use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
 use crate::results::{CaseReport, Verdict};
 use crate::scenario::{Scenario, ScenarioKind};
+use crate::suite::timing::has_deadline;
 use crate::suite::{Observer, Options, Target};
 use crate::targets::Capability;
 
@@ -72,6 +73,7 @@ pub fn run(
         options,
         observer,
         threads,
+        is_beside_workload: false,
         is_violated,
         name,
         can,
@@ -90,10 +92,8 @@ pub fn run(
         }
     }
     let workloads = if runner.searches_beside_workload() {
-        let [searcher, worker] =
-            [SEARCHES_BESIDE, threads - SEARCHES_BESIDE].map(|threads| Runner { threads, ..runner.clone() });
-        let until_failure = UntilFailure(&runner);
-        let searcher = Runner { observer: &until_failure, ..searcher };
+        let searcher = Runner { threads: SEARCHES_BESIDE, is_beside_workload: true, ..runner.clone() };
+        let worker = Runner { threads: threads - SEARCHES_BESIDE, ..runner.clone() };
         let mut beside = explored.clone();
         let workloads = std::thread::scope(|scope| {
             let searches = scope.spawn(|| searcher.searches(&mut beside));
@@ -117,27 +117,6 @@ pub fn run(
     Ok(explored)
 }
 
-/// With `--fail-fast`, it interrupts a search once another part has failed.
-struct UntilFailure<'a>(&'a Runner<'a>);
-
-impl Observer for UntilFailure<'_> {
-    fn explored(&self, part: &CaseReport) {
-        self.0.observer.explored(part);
-    }
-
-    fn progress(&self, line: &str) {
-        self.0.observer.progress(line);
-    }
-
-    fn note(&self, text: &str) {
-        self.0.observer.note(text);
-    }
-
-    fn goes_on(&self) -> bool {
-        self.0.observer.goes_on() && !self.0.has_failed_fast()
-    }
-}
-
 /// Returns the instant at which `parts`/`whole` of the time until `end` has passed.
 fn share(end: Instant, parts: u32, whole: u32) -> Instant {
     let now = Instant::now();
@@ -152,6 +131,8 @@ pub(super) struct Runner<'a> {
     pub(super) observer: &'a dyn Observer,
     /// How many systems it may run at once.
     pub(super) threads: usize,
+    /// If so, a part ends at its first schedule without a verdict, since it is played again afterwards.
+    pub(super) is_beside_workload: bool,
     /// Whether any part has found a violation.
     is_violated: &'a AtomicBool,
     /// The target's own name, as in the skips of the written cases.
@@ -177,6 +158,16 @@ impl Runner<'_> {
 
     fn has_failed_fast(&self) -> bool {
         self.options.fail_fast && self.is_violated.load(Relaxed)
+    }
+
+    /// Whether a part may go on. With `--fail-fast`, one that fails interrupts the one beside it.
+    pub(super) fn goes_on(&self) -> bool {
+        self.observer.goes_on() && !self.has_failed_fast()
+    }
+
+    /// Whether each further attempt at this failure would wait for a deadline in real time.
+    pub(super) fn is_slow_to_repeat(&self, run: &Run) -> bool {
+        self.target.starts_processes && run.verdict.failure().is_some_and(has_deadline)
     }
 
     /// The few default schedules on real processes mostly wait, and would leave the machine idle.
@@ -240,10 +231,10 @@ impl Runner<'_> {
             }
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
-            let observer = self.observer;
             let mut done = pool::with(kind.domain(), self, |pool| {
                 let (id, archive) = (part.id, &mut archive);
-                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                let mut search =
+                    Search { id, pool, runner: self, archive, deadline, tally: Tally::default() };
                 let title = match part.model() {
                     Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
                     None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
@@ -415,9 +406,12 @@ impl Runner<'_> {
 
     fn conclude(&self, pool: &Pool<'_>, part: &Part, title: String, tally: Tally) -> Done {
         let shrunk = tally.failed.as_ref().map(|(job, run)| {
+            if self.is_slow_to_repeat(run) {
+                return scenario(&job.head, &run.steps);
+            }
             self.observer.progress(&format!("{}  shrinking a failure of {} steps", part.id, run.steps.len()));
             scenario(&job.head, &shrink(pool, job, run, self.plan.shrink_runs))
         });
-        Done { title, tally, shrunk, interrupted: !self.observer.goes_on() }
+        Done { title, tally, shrunk, interrupted: !self.goes_on() }
     }
 }

@@ -8,8 +8,9 @@ use fastrand::Rng;
 use super::archive::Archive;
 use super::domain::{Extend, Job, Run, UNCHECKED};
 use super::pool::Pool;
+use super::runner::Runner;
 use crate::play::Verdict;
-use crate::suite::{Hits, Observer};
+use crate::suite::Hits;
 
 /// Schedules are chosen in batches of this size, so results are the same for any thread count up to it.
 pub(super) const BATCH: usize = 32;
@@ -42,7 +43,7 @@ pub(super) struct Tally {
 pub(super) struct Search<'a> {
     pub(super) id: &'a str,
     pub(super) pool: &'a Pool<'a>,
-    pub(super) observer: &'a dyn Observer,
+    pub(super) runner: &'a Runner<'a>,
     pub(super) archive: &'a mut Archive,
     pub(super) deadline: Instant,
     pub(super) tally: Tally,
@@ -50,7 +51,8 @@ pub(super) struct Search<'a> {
 
 impl Search<'_> {
     pub(super) fn goes_on(&self) -> bool {
-        self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
+        let has_broken = self.tally.broke.is_some() && self.runner.is_beside_workload;
+        self.tally.failed.is_none() && !has_broken && Instant::now() < self.deadline && self.runner.goes_on()
     }
 
     /// Plays jobs until one fails or time runs out. Calls `passed` for each that passes or ends in a known
@@ -65,7 +67,7 @@ impl Search<'_> {
             }
             let Tally { played, classes, .. } = &self.tally;
             let (id, states, classes) = (self.id, self.archive.states(), classes.len());
-            self.observer.progress(&format!(
+            self.runner.observer.progress(&format!(
                 "{id}  {played} schedules, {states} states, {classes} transition classes"
             ));
         }

@@ -24,7 +24,7 @@ fn failure(clause: &str, found: &str, expected: &str, step: &str) -> Failure {
 
 impl WorkloadObserver for Watch<'_> {
     fn goes_on(&self) -> bool {
-        self.runner.observer.goes_on()
+        self.runner.goes_on()
     }
 
     fn progress(&self, line: &str) {

@@ -80,7 +80,8 @@ pub enum Verdict {
 }
 
 /// How a verdict that the machine's slowness prevented begins.
-pub(crate) const SLOW: &str = "the machine was too slow";
+#[doc(hidden)]
+pub const SLOW: &str = "the machine was too slow";
 
 impl Verdict {
     /// Whether playing again on a calmer machine may give a verdict.

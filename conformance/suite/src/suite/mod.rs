@@ -26,6 +26,7 @@ mod one_node;
 mod prepared;
 pub mod registry;
 pub(crate) mod timing;
+mod waits;
 
 use std::cmp::Reverse;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,6 +45,7 @@ use crate::results::{CaseReport, Report, Verdict, quoted, story};
 use crate::scenario::{ExpectedOutcome, RequirementLevel, Scenario, ScenarioKind, Step};
 use crate::targets::Builder;
 use crate::wording::when;
+use waits::{Waits, has_no_system};
 
 /// The options of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,8 +129,9 @@ pub fn run(
     if target.starts_processes && threads > 1 {
         order.sort_by_key(|place| Reverse(likely_seconds(&items[*place].scenario)));
     }
-    let (next, done, violated, crowded, too_slow) = Default::default();
-    let shared = Shared { target, items, order, options, observer, next, done, violated, crowded, too_slow };
+    let (next, done, violated, crowded, too_slow, waits) = Default::default();
+    let shared =
+        Shared { target, items, order, options, observer, next, done, violated, crowded, too_slow, waits };
     let results: Mutex<Vec<Option<CaseReport>>> = Mutex::new(vec![None; items.len()]);
     let keep = |place: usize, case: CaseReport| {
         results.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(case);
@@ -167,6 +170,7 @@ pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str
 fn likely_seconds(scenario: &Scenario) -> usize {
     let of = |step: &Step| match step {
         Step::Produce(produce) if produce.fate != ExpectedOutcome::Acknowledged => 6,
+        Step::Campaign { .. } => 10,
         Step::Kill { .. } | Step::Pause { .. } | Step::Isolate { .. } | Step::Cut { .. } => 3,
         Step::Stop { .. } | Step::Wipe { .. } | Step::Settle => 1,
         _ => 0,
@@ -191,6 +195,8 @@ struct Shared<'a> {
     crowded: Mutex<Vec<usize>>,
     /// How many of them found it too slow.
     too_slow: AtomicUsize,
+    /// Only for a target of processes.
+    waits: Waits,
 }
 
 impl Shared<'_> {
@@ -200,9 +206,13 @@ impl Shared<'_> {
 
     /// Plays cases until none are left, or until one should be played alone.
     fn work(&self, mut builder: Option<Box<dyn Builder>>, pauses: bool, keep: &dyn Fn(usize, CaseReport)) {
-        while self.goes_on() && !(pauses && self.too_slow.load(Ordering::Relaxed) > 0) {
+        let is_crowded = || self.too_slow.load(Ordering::Relaxed) > 0 || self.waits.never_has_system();
+        while self.goes_on() && !(pauses && is_crowded()) {
             let Some(&place) = self.order.get(self.next.fetch_add(1, Ordering::Relaxed)) else { return };
             let case = self.case(place, &mut builder);
+            if !pauses {
+                self.give_up_without_system(&case);
+            }
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
             self.observer.played(&case, done, self.items.len());
             keep(place, case);
@@ -216,6 +226,7 @@ impl Shared<'_> {
         let mut builder = None;
         for (number, place) in places.into_iter().enumerate().take_while(|_| self.goes_on()) {
             let case = self.case(place, &mut builder);
+            self.give_up_without_system(&case);
             // Servers that spin overload the machine themselves. Each further case would take minutes.
             if let Some(used) = builder.take_if(|_| case.violates && number == 0 && too_slow >= TOO_SLOW_MAX)
             {
@@ -230,7 +241,15 @@ impl Shared<'_> {
                 return false;
             }
         }
-        true
+        !self.waits.never_has_system()
+    }
+
+    /// Called after a case that no other can have kept from its system.
+    fn give_up_without_system(&self, case: &CaseReport) {
+        if self.waits.never_has_system() {
+            let why = format!("not played after {}: no case has had a system to play on", case.id);
+            self.target.knowledge.no_system.get_or_init(|| why);
+        }
     }
 
     fn case(&self, place: usize, builder: &mut Option<Box<dyn Builder>>) -> CaseReport {
@@ -253,9 +272,7 @@ impl Shared<'_> {
                 reduced = Some(alone);
             }
         }
-        let has_no_system =
-            matches!(played.verdict, play::Verdict::Inconclusive { .. }) && played.scenes.is_empty();
-        if has_no_system || played.verdict.was_too_slow() {
+        if has_no_system(&played) || played.verdict.was_too_slow() {
             self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push(place);
         }
         self.too_slow.fetch_add(played.verdict.was_too_slow().into(), Ordering::Relaxed);
@@ -263,8 +280,12 @@ impl Shared<'_> {
         let mut case =
             reporter.report(reduced.as_ref().unwrap_or(item), &played, began.elapsed().as_secs_f64());
         case.because = case.because.or(note);
+        if self.target.starts_processes {
+            self.waits.count(&played, &case);
+        }
         if let Some(used) = builder.as_ref().filter(|_| case.violates)
-            && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
+            && let Some(why) =
+                used.unusable().or_else(|| never_starts(item, &case)).or_else(|| self.waits.too_many())
         {
             self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
             *builder = None;
@@ -297,9 +318,9 @@ impl Shared<'_> {
         if !timing::is_real_time(self.target, &can, scenario) || self.options.expected.contains_key(id) {
             return (attempt(), None);
         }
-        // One case at a time, a system that is known to be wrong would take twice as long for little.
-        let is_settled =
-            self.violated.load(Ordering::Relaxed) && self.target.threads(self.options.threads) == 1;
+        // A system that is known to be wrong would take twice as long for little.
+        let is_settled = self.waits.has_been_in_vain()
+            || self.violated.load(Ordering::Relaxed) && self.target.threads(self.options.threads) == 1;
         let doubts = is_built_in && scenario.about() != ScenarioKind::Quorum && !is_settled;
         let (played, earlier) = timing::confirmed(doubts, attempt, |played| &mut played.verdict);
         (played, earlier.map(|failure| format!("passed at the second attempt; the first ended at {failure}")))

@@ -14,6 +14,8 @@ pub(super) struct TargetInfo {
     design: Mutex<Option<Design>>,
     /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
+    /// Why no more scenarios are played. Unlike a halt, this leaves the workload, which can tell what is wrong.
+    pub(super) no_system: OnceLock<String>,
     /// How many systems of a target of processes run at once.
     pub(super) at_once: OnceLock<usize>,
 }
@@ -42,6 +44,9 @@ pub(super) struct Prepared {
 impl Prepared {
     fn prepare(&mut self, setup: &Setup) -> Result<(), Fault> {
         use Capability as C;
+        if let Some(why) = self.knowledge.no_system.get() {
+            return Err(Fault::Unsupported(why.clone()));
+        }
         let can = self.capabilities();
         // A target that answers KIP-595's requests is held to KRaft's design.
         let is_library = [C::Quorum, C::Timers, C::Messages].iter().all(|one| can.contains(one))

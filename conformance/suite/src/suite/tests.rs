@@ -22,6 +22,9 @@ impl Builder for Odd {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         assert!(setup.quorum.len() < 5, "no room for five");
+        if setup.quorum.len() == 4 {
+            return Err(Fault::Broken("four never serve".to_owned()));
+        }
         Ok(Box::new(Log { applied: 0 }))
     }
 }
@@ -42,6 +45,9 @@ impl Quorum for Log {
             "panic" => panic!("an assertion"),
             "broken" => Err(Fault::Broken("it hangs".to_owned())),
             "lose" => Err(Fault::Violated("kraft/safety/5: found no x; expected x".to_owned())),
+            "late" => {
+                Err(Fault::Violated("kraft/liveness/1: found no x; expected x, within 60 s".to_owned()))
+            }
             "refuse" => Err(Fault::Refused("no".to_owned())),
             "apply" => {
                 self.applied = 1;
@@ -274,4 +280,37 @@ fn overload_ends_the_run_only_if_a_case_fails_alone_too() {
     let mut verdicts = after_an_overload("append n1 refuse");
     verdicts.retain(|verdict| *verdict != Verdict::Skip);
     assert_eq!(verdicts, [Verdict::Fail]);
+}
+
+/// The verdicts of these cases on processes, of which so many run at once.
+fn on_processes(at_once: usize, items: &[Item], options: &Options) -> Vec<Verdict> {
+    let target = Target::of_processes("odd", || Ok(Box::new(Odd)));
+    target.knowledge.at_once.get_or_init(|| at_once);
+    run(&target, items, options, &Silent).expect("a run").cases.iter().map(|case| case.verdict).collect()
+}
+
+#[test]
+fn many_waits_in_vain_end_the_run_unless_they_are_expected() {
+    let last = |step, options: Options| {
+        let mut items = vec![item("T-01", "must", step); waits::WAITS_IN_VAIN_MAX];
+        items.push(item("T-02", "must", "append n1 x"));
+        on_processes(1, &items, &options).pop()
+    };
+    assert_eq!(last("append n1 late", Options::default()), Some(Verdict::Skip));
+    assert_eq!(last("append n1 refuse", Options::default()), Some(Verdict::Pass));
+    let expected = [("T-01".to_owned(), "known".to_owned())].into();
+    assert_eq!(last("append n1 late", Options { expected, ..Options::default() }), Some(Verdict::Pass));
+}
+
+#[test]
+fn cases_are_skipped_only_if_none_has_had_a_system() {
+    let text = "title: t\nquorum: n1 n2 n3 n4\nappend n1 x\n";
+    let mut items =
+        vec![Item { id: "T-04".into(), scenario: parse(text).expect("a scenario"), text: text.into() }; 20];
+    for at_once in [1, 4] {
+        let verdicts = on_processes(at_once, &items, &Options::default());
+        assert_eq!((verdicts[0], verdicts[19]), (Verdict::Inconclusive, Verdict::Skip));
+    }
+    items[0] = item("T-01", "must", "append n1 x");
+    assert_eq!(on_processes(1, &items, &Options::default())[19], Verdict::Inconclusive);
 }

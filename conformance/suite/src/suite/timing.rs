@@ -72,10 +72,13 @@ fn confirmed_under<T>(
     (second, None)
 }
 
+/// Whether it came at the end of a wait.
+pub(crate) fn has_deadline(failure: &Failure) -> bool {
+    failure.expected.split("within ").skip(1).any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+}
+
 fn depends_on_timing(failure: &Failure) -> bool {
-    let mut after_within = failure.expected.split("within ").skip(1);
-    let has_deadline = after_within.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-    has_deadline || failure.invariant.as_deref().is_none_or(relies_on_clocks)
+    has_deadline(failure) || failure.invariant.as_deref().is_none_or(relies_on_clocks)
 }
 
 /// Also describes the longest stall during `work`, if there was one.
