@@ -43,6 +43,20 @@ fn slow_controller_that_loses_its_log_in_a_restart_is_found() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_counterexample_with_voter_changes_fails_just_the_controllers_with_its_flaw() {
+    let home = scratch("home");
+    let (scenario, launch) = (home.join("F09.scenario"), home.join("flawed.toml"));
+    ends(1, &["check", "kraft-voters", "--flaw", "F09", "--scenario", utf8(&scenario)]);
+    let printed = ends(0, &["replay", utf8(&scenario), "--target", "reference-tcp", "--trace"]);
+    contains(&printed, &["1 pass", "n1 moves its high watermark"]);
+    fs::write(&launch, REFERENCE.replace("\n{{settings}}", "\n{{settings}}\nhighwater.flaw=F09"))
+        .expect("a launch file");
+    let printed = ends(1, &["replay", utf8(&scenario), "--target", &format!("launch:{}", utf8(&launch))]);
+    contains(&printed, &["invariant kraft/"]);
+}
+
+#[test]
 fn counterexample_is_skipped_on_a_product_without_proxies() {
     let home = scratch("home");
     let (scenario, launch) = (home.join("voter.scenario"), home.join("fixed.toml"));

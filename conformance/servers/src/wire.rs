@@ -195,6 +195,11 @@ impl Wire {
         Ok(self.connections(node)?.place.broker_address())
     }
 
+    pub(crate) fn controller_address(&mut self, node: Member) -> Result<String, Fault> {
+        let address = self.connections(node)?.place.controller_address();
+        address.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))
+    }
+
     /// Drops the connections to a node that is down or paused.
     pub(crate) fn forget(&mut self, node: Member) {
         self.is_disturbed = true;

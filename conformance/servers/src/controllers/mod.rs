@@ -3,17 +3,20 @@
 mod expiring;
 mod gate;
 mod logs;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, Role};
-use highwater_conformance_suite::targets::controllers::{Controllers, needs_adapter};
+use highwater_conformance_suite::targets::controllers::{Controllers, Leadership, needs_adapter};
 use highwater_conformance_suite::targets::{Entry, Fault, NodeView};
+use highwater_wire::messages::describe_quorum::response::PartitionData;
 
 use crate::system::Cluster;
 use expiring::Expiring;
 use gate::{Fate, Gate, Link, Type};
+use voters::Disks;
 
 /// How long the logs may take to become equal, and the first leader to resign.
 const SETTLING: Duration = Duration::from_secs(60);
@@ -38,6 +41,9 @@ pub(crate) struct Stopped {
     candidacies: BTreeMap<Member, u64>,
     /// Where a fetch is held for a later step.
     fetching: BTreeSet<Link>,
+    disks: Disks,
+    /// The last response to DescribeQuorum. A leader may give none until its epoch is committed.
+    described: PartitionData,
 }
 
 impl Cluster {
@@ -51,12 +57,14 @@ impl Cluster {
         Ok(self.stopped()?.gate.turn(decide))
     }
 
-    fn common_end(&mut self) -> Result<Option<logs::End>, Fault> {
-        let ends = self
-            .members()
-            .into_iter()
-            .map(|node| self.of_node(node, async |wire| wire.common_end(node).await));
-        ends.filter_map(Result::transpose).next().transpose()
+    /// The quorum, if a node leads, has committed its whole log, and every voter has that.
+    fn quorum_at_rest(&mut self) -> Result<Option<PartitionData>, Fault> {
+        let quorum =
+            self.members().into_iter().find_map(|node| self.quorum_of(node).transpose()).transpose()?;
+        Ok(quorum.filter(|it| {
+            it.high_watermark > 0
+                && it.current_voters.iter().all(|one| one.log_end_offset == it.high_watermark)
+        }))
     }
 
     /// A node's epoch, and whether it leads.
@@ -64,9 +72,9 @@ impl Cluster {
         Ok(self.view(node)?.map(|view| (view.epoch, view.role == Role::Leader)))
     }
 
-    /// Waits until all nodes ask for pre-votes in one epoch. The requests tell them of each other's epochs.
-    fn await_no_leader(&mut self, deadline: Instant) -> Result<(), Fault> {
-        let (nodes, mut asking, mut campaigns) = (self.members(), BTreeSet::new(), false);
+    /// Waits until all voters ask for pre-votes in one epoch. The requests tell them of each other's epochs.
+    fn await_no_leader(&mut self, nodes: &[Member], deadline: Instant) -> Result<(), Fault> {
+        let (mut asking, mut campaigns) = (BTreeSet::new(), false);
         while Instant::now() < deadline {
             self.turn(|message, (client, _)| {
                 campaigns |= message == Type::Vote;
@@ -155,19 +163,24 @@ impl Controllers for Cluster {
         self.give_up();
         let deadline = Instant::now() + SETTLING;
         while Instant::now() < deadline {
-            let end = self.common_end()?;
+            let quorum = self.quorum_at_rest()?;
             std::thread::sleep(RECENT);
-            if let Some(start) = end {
+            if let Some(quorum) = quorum {
+                let start = (quorum.leader_epoch, quorum.high_watermark);
                 let gate = Gate::close(messages.clone(), &self.members())?;
-                if self.common_end()? == end {
+                if self.quorum_at_rest()?.is_some_and(|it| (it.leader_epoch, it.high_watermark) == start) {
                     self.stopped = Some(Stopped {
                         gate,
                         start,
                         logs: BTreeMap::new(),
                         candidacies: BTreeMap::new(),
                         fetching: BTreeSet::new(),
+                        disks: Disks::of(&quorum),
+                        described: quorum.clone(),
                     });
-                    return self.await_no_leader(deadline);
+                    let ids = Vec::from_iter(quorum.current_voters.iter().map(|it| it.replica_id));
+                    let voters = self.now(async |wire| wire.members_of(&ids))?;
+                    return if voters.len() == 1 { Ok(()) } else { self.await_no_leader(&voters, deadline) };
                 }
                 gate.open();
             }
@@ -232,7 +245,10 @@ impl Controllers for Cluster {
         let text = match kind {
             Kind::Vote => self.bring_request(&[Type::Vote, Type::PreVote][..rounds], (from, to))?,
             Kind::Announcement => self.bring_request(&[Type::BeginQuorumEpoch], (from, to))?,
-            Kind::Position => self.bring_request(&[Type::Fetch], (from, to))?,
+            Kind::Position => {
+                self.restore_start((from, to))?;
+                self.bring_request(&[Type::Fetch], (from, to))?
+            }
             Kind::VoteAnswer => {
                 self.bring_response(&[Type::VoteResponse, Type::PreVoteResponse][..rounds], (to, from))?
             }
@@ -246,7 +262,8 @@ impl Controllers for Cluster {
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
         let start = self.stopped()?.start;
-        let Some(mut view) = self.of_node(node, async |wire| wire.controller_view(node, start).await)? else {
+        let Some((mut view, _)) = self.of_node(node, async |wire| wire.controller_view(node, start).await)?
+        else {
             return Ok(None);
         };
         let Stopped { gate, logs, candidacies, .. } = self.stopped()?;
@@ -266,6 +283,24 @@ impl Controllers for Cluster {
             view.log = (view.log_start..end).zip(log).map(|(_, entry)| entry.clone()).collect();
         }
         Ok(Some(view))
+    }
+
+    fn lose_records(&mut self, leader: Member, follower: Member) -> Result<(), Fault> {
+        let mut is_lost = false;
+        self.turn(|message, link| {
+            let is_it = (message, link) == (Type::FetchResponse, (follower, leader));
+            is_lost |= is_it;
+            if is_it { Fate::Lost } else { Fate::usual(message) }
+        })?;
+        if is_lost { Ok(()) } else { Err(Fault::Refused(format!("{leader} sent no such message"))) }
+    }
+
+    fn change_voters(&mut self, at: Member, voter: Member, adds: bool) -> Result<(), Fault> {
+        self.append_change(at, voter, adds)
+    }
+
+    fn leadership(&mut self, node: Member) -> Result<Option<Leadership>, Fault> {
+        self.read_leadership(node)
     }
 
     fn resume_messages(&mut self) {

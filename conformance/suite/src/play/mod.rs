@@ -273,8 +273,8 @@ fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_i
     if scenario.is_live() {
         return live::play(scenario, builder, seed);
     }
-    if !is_built_in && controllers::applies(scenario, builder) {
-        return controllers::play(scenario, builder, seed);
+    if (!is_built_in || scenario.is_dynamic()) && controllers::applies(scenario, builder) {
+        return controllers::play(scenario, builder, seed, is_built_in);
     }
     let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played::new(verdict, Vec::new()),

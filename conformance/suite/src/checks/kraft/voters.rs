@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use super::state::{Membership, NodeState};
 use crate::checks::{Mismatch, Outcome};
-use crate::scenario::{Member, Role};
+use crate::scenario::Member;
 use crate::targets::voters::{Voter, VotersRecord, set_text};
 use crate::{checks, ensure};
 
@@ -68,8 +68,9 @@ fn offset_and_epoch_identify_a_voter_set(reported: &ReportedRecord<'_>) -> Outco
 pub(crate) struct VoterChange<'a> {
     pub(crate) node: Member,
     pub(crate) epoch: u64,
-    /// Its state before the step.
-    pub(crate) before: &'a NodeState,
+    /// The epoch that it led before the step, and its high watermark then.
+    pub(crate) led: Option<u64>,
+    pub(crate) committed: u64,
     /// The epoch of the last record that it knew to be committed then.
     pub(crate) committed_in: Option<u64>,
     pub(crate) old: &'a [Voter],
@@ -105,7 +106,7 @@ fn one_voter_at_a_time(change: &VoterChange<'_>) -> Outcome {
 
 fn own_epoch_is_committed_first(change: &VoterChange<'_>) -> Outcome {
     ensure!(
-        change.before.role == Role::Leader && change.committed_in == Some(change.before.epoch),
+        change.led.is_some() && change.committed_in == change.led,
         "a leader to commit a record of its own epoch first",
         "{change}"
     );
@@ -114,7 +115,7 @@ fn own_epoch_is_committed_first(change: &VoterChange<'_>) -> Outcome {
 
 fn previous_change_is_committed_first(change: &VoterChange<'_>) -> Outcome {
     ensure!(
-        change.old_offset.is_none_or(|offset| offset < change.before.committed),
+        change.old_offset.is_none_or(|offset| offset < change.committed),
         "the previous change to be committed first",
         "{change}"
     );

@@ -3,9 +3,11 @@
 //! Only leaders show their logs, so the invariants are checked on the leaders alone. The target checks the messages.
 
 mod attempts;
+mod compound;
 mod order;
+mod voters;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::invariant::History;
@@ -13,8 +15,12 @@ use super::online::{AT_THE_END, at_the_end};
 use super::{
     Act, BEGINNING, End, Played, Scene, Verdict, Views, open, scenes, unsupported, verdict, verdict_in,
 };
-use crate::scenario::{Judge, Member, MessageSelector, NodeRef, Role, Scenario, ScenarioKind, Step};
+use crate::scenario::{
+    ExpectedOutcome, Judge, Kind, Member, MessageSelector, NodeRef, Role, Scenario, ScenarioKind, Step,
+    VoterRequest, VoterStep,
+};
 use crate::targets::controllers::{Controllers, needs_adapter};
+use crate::targets::voters::Voter;
 use crate::targets::{Builder, Capability, Envelope, Fault, Lifecycle, NodeView, System};
 use attempts::Missed;
 
@@ -40,33 +46,49 @@ pub(super) fn applies(scenario: &Scenario, builder: &dyn Builder) -> bool {
             || matches!(step, Step::Bring(_) | Step::Deliver(_) | Step::Hold(_) | Step::Copy(_))
             || matches!(step, Step::Kill { .. } | Step::Crash { .. } | Step::Start { .. } | Step::Wipe { .. })
     };
+    let is_of_voter_changes = |step: &Step| {
+        matches!(step, Step::Campaign { loses: false, .. } | Step::Resign { .. } | Step::Exchange { .. })
+            || matches!(step, Step::Isolate { .. } | Step::Heal { node: None } | Step::Drop(_))
+            || matches!(step, Step::Voters(VoterStep::Add(_) | VoterStep::Remove(_) | VoterStep::Snapshot(_)))
+    };
+    let is_known = |step| is_of_counterexamples(step) || scenario.is_dynamic() && is_of_voter_changes(step);
     let can = builder.capabilities();
     (scenario.about(), scenario.judge) == (ScenarioKind::Quorum, Judge::Invariants)
-        && !scenario.is_dynamic()
         && !scenario.steps.is_empty()
         && !scenario.needs.contains(&Capability::Push)
-        && scenario.steps.iter().all(|line| is_of_counterexamples(&line.step))
+        && scenario.steps.iter().all(|line| is_known(&line.step))
         && !can.contains(&Capability::Quorum)
         && can.contains(&Capability::Cluster)
 }
 
-pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
+/// A correct system may refuse steps of a counterexample. A case is skipped unless all of its steps were taken.
+pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_case: bool) -> Played {
     let mut config: BTreeMap<String, String> = SETTINGS.map(|(key, value)| (key.into(), value.into())).into();
     config.extend(scenario.config.clone());
-    let cluster = Scenario {
+    let mut cluster = Scenario {
         cluster: scenario.quorum.clone(),
         needs: [Capability::LateMessages].into(),
         config,
         ..Scenario::default()
     };
-    attempts::confirmed(|| {
+    if scenario.is_dynamic() {
+        cluster.needs.insert(Capability::VoterChanges);
+        cluster.observers.clone_from(&scenario.observers);
+    }
+    let mut missed = None;
+    let mut played = attempts::confirmed(|| {
         let mut player = match open(&cluster, builder, seed) {
             Ok(system) => Player::new(system, scenario),
             Err(verdict) => return (Played::new(verdict, Vec::new()), None),
         };
         let verdict = player.play(scenario).err().unwrap_or(Verdict::Pass);
+        missed.clone_from(&player.missed);
         (Played::new(verdict, player.scenes), player.missed)
-    })
+    });
+    if let Some(Missed { text, .. }) = missed.filter(|_| is_case && played.verdict == Verdict::Pass) {
+        played.verdict = Verdict::Skip { because: format!("the controllers did not take a step: {text}") };
+    }
+    played
 }
 
 struct Player {
@@ -79,6 +101,13 @@ struct Player {
     early: BTreeMap<usize, Option<String>>,
     missed: Option<Missed>,
     down: Vec<Member>,
+    isolated: Vec<Member>,
+    wiped: Vec<Member>,
+    /// Set if the voters can change.
+    initial_voters: Option<Vec<Voter>>,
+    /// The voters of the latest leader.
+    voters: Vec<Voter>,
+    fetches: voters::Fetches,
     views: Views,
     history: History,
     acts: Vec<Act>,
@@ -88,6 +117,10 @@ struct Player {
 
 impl Player {
     fn new(system: Box<dyn System>, scenario: &Scenario) -> Self {
+        let mut voters = scenario.quorum.clone();
+        voters.retain(|node| !scenario.is_dynamic() || !scenario.observers.contains(node));
+        voters.sort_unstable();
+        let voters = Vec::from_iter(voters.into_iter().map(|node| Voter { node, disk: 0 }));
         Self {
             system,
             members: scenario.quorum.clone(),
@@ -96,6 +129,11 @@ impl Player {
             early: BTreeMap::new(),
             missed: None,
             down: Vec::new(),
+            isolated: Vec::new(),
+            wiped: Vec::new(),
+            initial_voters: scenario.is_dynamic().then(|| voters.clone()),
+            voters,
+            fetches: voters::Fetches::default(),
             views: Views::new(),
             history: History::default(),
             acts: Vec::new(),
@@ -147,7 +185,8 @@ impl Player {
         let skipped = end.map(End::reason_to_skip).transpose()?;
         if let Some(why) = skipped.as_ref().filter(|_| is_possible) {
             let text = format!("{} ({why})", self.steps[place]);
-            let may_be_refusal = !order::is_prompt_vote_response(&self.steps[..=place]);
+            let may_be_refusal =
+                !order::is_prompt_vote_response(&self.steps[..=place]) && !why.ends_with(compound::TIMED_OUT);
             self.missed.get_or_insert(Missed { place, text, may_be_refusal });
         }
         self.look()?;
@@ -158,6 +197,8 @@ impl Player {
         let step = self.steps[place].clone();
         match (order::delivered(&step), step) {
             (Some(selector), _) => self.bring(selector)?,
+            // An observer looks for the leader by itself.
+            (_, Step::Expire { node }) if !self.voters.contains(&self.with_disk(node)) => {}
             (_, Step::Expire { .. }) => self.expire(place)?,
             (_, Step::Beat { node }) => self.controllers()?.beat(node)?,
             // A failed machine may lose nothing.
@@ -166,6 +207,27 @@ impl Player {
                 self.down.push(node);
             }
             (_, Step::Start { node: NodeRef::Node(node) }) => self.start(node)?,
+            (_, Step::Wipe { node: NodeRef::Node(node) }) if self.initial_voters.is_some() => {
+                self.lifecycle()?.wipe(node)?;
+                self.history.wiped(node);
+                self.wiped.push(node);
+                self.await_start(node)?;
+            }
+            (_, Step::Isolate { node: NodeRef::Node(node) }) => self.isolated.push(node),
+            (_, Step::Heal { .. }) => self.isolated.clear(),
+            (_, Step::Campaign { node, .. }) => {
+                let isolated = std::mem::take(&mut self.isolated);
+                self.take_early(place + 1, order::among_isolated(&isolated, &self.steps[place + 1..]))?;
+                self.isolated = isolated;
+                self.campaign(node)?;
+            }
+            (_, Step::Resign { node }) => self.resign(node)?,
+            (_, Step::Exchange { one, other }) => self.exchange(one, other)?,
+            (_, Step::Drop(MessageSelector { kind: Kind::Records, from, to })) => {
+                self.controllers()?.lose_records(from, to)?
+            }
+            (_, Step::Voters(VoterStep::Add(request))) => self.change_voters(&request, true)?,
+            (_, Step::Voters(VoterStep::Remove(request))) => self.change_voters(&request, false)?,
             _ => {
                 return Err(needs_adapter().into());
             }
@@ -173,12 +235,45 @@ impl Player {
         Ok(())
     }
 
-    fn bring(&mut self, selector: MessageSelector) -> Result<(), Fault> {
+    fn change_voters(&mut self, request: &VoterRequest, adds: bool) -> Result<(), Fault> {
+        let (at, voter) = request.at.zip(request.voter.member()).ok_or_else(needs_adapter)?;
+        let leads = self.leading(at).is_some();
+        match self.controllers()?.change_voters(at, voter, adds) {
+            // Kafka refuses with REQUEST_TIMED_OUT.
+            Err(Fault::Refused(_) | Fault::InDoubt(_))
+                if leads && request.fate != ExpectedOutcome::Acknowledged =>
+            {
+                Ok(())
+            }
+            changed => changed,
+        }
+    }
+
+    fn with_disk(&self, node: Member) -> Voter {
+        Voter { node, disk: self.wiped.iter().filter(|wiped| **wiped == node).count() as u8 }
+    }
+
+    fn is_linked(&self, one: Member, other: Member) -> bool {
+        !self.isolated.contains(&one) && !self.isolated.contains(&other)
+    }
+
+    fn bring(&mut self, selector: MessageSelector) -> Result<(), End> {
         let (MessageSelector { kind, from, to }, pre_vote) = (selector, self.pre_vote);
+        if !self.is_linked(from, to) {
+            return Err(Fault::Refused(format!("{from} is cut off from {to}")).into());
+        }
         let text = self.controllers()?.bring(selector, pre_vote)?;
         self.messages += 1;
-        let envelope = Envelope { id: self.messages, kind, from, to, text };
+        let envelope = Envelope { id: self.messages, kind, from, to, text: text.clone() };
         self.acts.extend([Act::Sent(envelope.clone()), Act::Delivered(envelope)]);
+        match kind {
+            Kind::Position => self.fetches.note_request(self.with_disk(from), &text),
+            // A step that was given up may have taken effect unseen.
+            Kind::Records if self.missed.is_none() => {
+                self.fetches.check_response(self.with_disk(from), &text)?
+            }
+            _ => {}
+        }
         Ok(())
     }
 
@@ -186,12 +281,7 @@ impl Player {
     fn expire(&mut self, place: usize) -> Result<(), End> {
         let nodes = order::expiring(&self.steps[place..]);
         let later = place + nodes.len();
-        for early in order::independent(&nodes, &self.steps[later..]).into_iter().map(|at| later + at) {
-            if !self.early.contains_key(&early) {
-                let skipped = self.take_or_skip(early)?;
-                self.early.insert(early, skipped);
-            }
-        }
+        self.take_early(later, order::independent(&nodes, &self.steps[later..]))?;
         let voters: Vec<_> = nodes.iter().map(|node| (*node, self.pre_voters(*node, later))).collect();
         // If this fails, each of the others gets its own turn.
         self.controllers()?.expire(&voters)?;
@@ -200,13 +290,24 @@ impl Player {
         Ok(())
     }
 
+    /// Takes the steps at these distances from `first` before their turn.
+    fn take_early(&mut self, first: usize, distances: Vec<usize>) -> Result<(), End> {
+        for early in distances.into_iter().map(|distance| first + distance) {
+            if !self.early.contains_key(&early) {
+                let skipped = self.take_or_skip(early)?;
+                self.early.insert(early, skipped);
+            }
+        }
+        Ok(())
+    }
+
     /// Just enough voters for a majority, preferably those that the candidate goes on to ask. A leader would refuse.
     fn pre_voters(&self, candidate: Member, later: usize) -> Vec<Member> {
         let asked = order::asked(candidate, &self.steps[later..]);
-        let mut others = self.members.clone();
+        let mut others = Vec::from_iter(self.voters.iter().map(|voter| voter.node));
         others.retain(|node| *node != candidate && !self.down.contains(node) && !self.pre_vote);
         others.sort_by_key(|node| (!asked.contains(node), self.leading(*node).is_some()));
-        others.truncate(self.members.len() / 2);
+        others.truncate(self.voters.len() / 2);
         others
     }
 
@@ -216,6 +317,10 @@ impl Player {
 
     fn start(&mut self, node: Member) -> Result<(), End> {
         self.lifecycle()?.start(node)?;
+        self.await_start(node)
+    }
+
+    fn await_start(&mut self, node: Member) -> Result<(), End> {
         self.down.retain(|down| *down != node);
         let within = Duration::from_secs(Scenario::WITHIN_SECONDS.into());
         self.until(within, &format!("{node} did not start"), |player| player.views[&node].is_some())
@@ -234,16 +339,36 @@ impl Player {
             }
             leaders.insert(node, leading);
         }
+        self.look_at_voters()?;
         Ok(self.history.look(&leaders)?)
+    }
+
+    fn look_at_voters(&mut self) -> Result<(), End> {
+        let Some(initial) = self.initial_voters.clone() else { return Ok(()) };
+        let epochs = self.members.iter().filter_map(|node| Some((self.leading(*node)?.epoch, *node)));
+        for (_, node) in BTreeSet::from_iter(epochs) {
+            let Some(leadership) = self.controllers()?.leadership(node)? else { continue };
+            self.fetches.note_leader(&leadership);
+            let caught_up = self.fetches.caught_up(&leadership.view).filter(|_| self.missed.is_none());
+            let voters = voters::check(self.with_disk(node), &initial, caught_up.as_deref(), leadership)?;
+            self.history.voters.insert(node, voters.iter().map(|voter| voter.node).collect());
+            self.voters = voters;
+        }
+        Ok(())
     }
 
     /// A quorum that is left alone must keep what it has committed. Its timers are too long to judge how soon it recovers.
     fn recover(&mut self, scenario: &Scenario) -> Result<(), End> {
         self.down.clone().into_iter().try_for_each(|node| self.start(node))?;
+        // A lost disk may have cost the quorum its majority (kraft/voters/9).
+        if !self.wiped.is_empty() {
+            return Ok(());
+        }
         self.controllers()?.resume_messages();
         let within = Duration::from_secs(scenario.within_seconds.unwrap_or(Scenario::WITHIN_SECONDS).into());
         self.until(within, "the quorum did not commit again", |player| {
-            let latest = player.views.values().flatten().map(|view| view.epoch).max();
+            let latest =
+                player.voters.iter().filter_map(|it| Some(player.views[&it.node].as_ref()?.epoch)).max();
             let mut leaders = player.members.iter().filter_map(|node| player.leading(*node));
             leaders.any(|view| Some(view.epoch) == latest && view.committed == view.log_end())
         })

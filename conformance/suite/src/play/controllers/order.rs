@@ -64,6 +64,24 @@ pub(super) fn independent(expiring: &[Member], steps: &[Step]) -> Vec<usize> {
     places
 }
 
+/// The places of the steps after a campaign that can be taken before it, since they concern only nodes that it does not reach.
+pub(super) fn among_isolated(isolated: &[Member], steps: &[Step]) -> Vec<usize> {
+    let [Step::Heal { node: None }, later @ ..] = steps else { return Vec::new() };
+    let (mut apart, mut places) = (isolated.to_vec(), Vec::new());
+    for (place, step) in (1..).zip(later) {
+        let nodes = match step {
+            Step::Bring(selector) | Step::Drop(selector) => vec![selector.from, selector.to],
+            Step::Voters(step) => Vec::from_iter(step.at()),
+            _ => break,
+        };
+        match nodes.iter().all(|node| apart.contains(node)) {
+            true => places.push(place),
+            false => apart.retain(|node| !nodes.contains(node)),
+        }
+    }
+    places
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,6 +100,15 @@ mod tests {
     fn another_candidate_gets_its_response_before_the_wait() {
         let steps = "expire n1; bring vote n1 -> n3; bring vote-answer n3 -> n1; bring vote-answer n3 -> n2";
         assert_eq!(early(steps), ["bring vote-answer n3 -> n2"]);
+    }
+
+    #[test]
+    fn deposed_leader_acts_before_the_campaign_until_it_hears_of_the_others() {
+        let text = "title: t\nneeds: voter-changes\nquorum: n1 n2 n3\n\nheal; bring position n3 -> n2
+remove-voter n2 at n1; bring announcement n2 -> n1; remove-voter n3 at n1";
+        let steps =
+            Vec::from_iter(crate::scenario::read(text).expect("valid").steps.into_iter().map(|it| it.step));
+        assert_eq!(among_isolated(&[Member(1)], &steps), [2]);
     }
 
     #[test]

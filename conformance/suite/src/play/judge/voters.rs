@@ -137,7 +137,8 @@ impl StepJudge {
         let change = VoterChange {
             node,
             epoch: after.epoch,
-            before,
+            led: (before.role == Role::Leader).then_some(before.epoch),
+            committed: before.committed,
             committed_in: self.ledger.as_ref().and_then(|ledger| ledger.epoch_before(before.committed)),
             old,
             old_offset,
