@@ -12,7 +12,7 @@ use highwater_proxy::Messages;
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::response::PartitionData;
 use highwater_wire::messages::{AddRaftVoterRequest, MetadataRequest, RemoveRaftVoterRequest};
-use highwater_wire::{Str, Uuid};
+use highwater_wire::{ErrorCode, Str, Uuid};
 use tokio::time::Instant;
 
 use super::Kafka;
@@ -35,6 +35,7 @@ const WITHOUT_MAJORITY: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(300);
 
 /// What AddRaftVoter needs of a controller.
+#[derive(Clone)]
 pub(super) struct Voter {
     node: Node,
     id: i32,
@@ -120,7 +121,7 @@ async fn change(client: &mut Client, voter: &Voter, adds: bool) -> Result<(), Fa
     check(if adds {
         let request = AddRaftVoterRequest {
             cluster_id,
-            timeout_ms: TIMEOUT.as_millis() as i32,
+            timeout_ms: TIMEOUT.as_millis() as i32 / 2,
             voter_id,
             voter_directory_id,
             listeners: voter.listeners.clone(),
@@ -158,6 +159,7 @@ impl Changes<'_, '_> {
             return Ok(Err("an unplanned election came between".into()));
         }
         let began = Instant::now();
+        self.ask_in_vain(&voters[1], &removed).await?;
         while began.elapsed() < UNTIL_SNAPSHOT {
             self.kafka.write_metadata(voters[0].node).await;
             self.nemesis.sleep(UNTIL_SNAPSHOT / 4).await?;
@@ -184,6 +186,46 @@ impl Changes<'_, '_> {
         self.change(&removed, &all).await?;
         let leader = self.await_caught_up(&removed).await?.leader_id;
         self.need_new_voter(leader, &all).await.map(Ok)
+    }
+
+    /// Asks for changes that must be refused. `removed` is cut off.
+    async fn ask_in_vain(&mut self, voter: &Voter, removed: &Voter) -> Result<(), Stop> {
+        let with_other_disk = |it: &Voter| Voter { directory: Uuid(it.directory.0 ^ 1), ..it.clone() };
+        let changes = [
+            (
+                "add a voter with another directory id",
+                with_other_disk(voter),
+                true,
+                ErrorCode::DUPLICATE_VOTER,
+            ),
+            (
+                "remove a voter with another directory id",
+                with_other_disk(voter),
+                false,
+                ErrorCode::VOTER_NOT_FOUND,
+            ),
+            ("remove a voter again", removed.clone(), false, ErrorCode::VOTER_NOT_FOUND),
+            (
+                "add a replica that has never fetched",
+                with_other_disk(removed),
+                true,
+                ErrorCode::REQUEST_TIMED_OUT,
+            ),
+        ];
+        for (what, voter, adds, code) in changes {
+            let is_decided = async || match change(&mut self.client, &voter, adds).await {
+                Err(Failure::Code(found)) if found == code => Ok(true),
+                Err(failure) => Err(failure.to_string()),
+                Ok(()) => Ok(false),
+            };
+            if !self.nemesis.require(TOPICS, &format!("{code} for a request to {what}"), is_decided).await? {
+                return Err(Stop::Violated(
+                    TOPICS,
+                    format!("a request to {what} succeeded, instead of {code}"),
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Adds or removes a voter, so that these are left.
