@@ -240,6 +240,16 @@ trait Workload: Sized {
         false
     }
 
+    /// For a node that is cut off from its quorum, unless the cut has turned out to leak.
+    async fn await_resignation(&self, node: Node, nemesis: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
+        let is_cut = nemesis.can(Capability::Links);
+        let has_resigned = async || match is_cut && self.is_still_controller(node).await {
+            true => Err("it still describes the quorum as its leader".to_owned()),
+            false => Ok(()),
+        };
+        nemesis.require(RESIGNS, &format!("n{node} to resign in a minority"), has_resigned).await
+    }
+
     /// Gives a controller that is cut off a longer log than its successor will have.
     async fn write_metadata(&self, _: Node) {}
 

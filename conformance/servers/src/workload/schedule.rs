@@ -10,8 +10,8 @@ use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Lost
 use tokio::time::Instant;
 
 use super::{
-    Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, RESIGNS, Reason, Requirement, Statuses,
-    Stop, Workload, early_end,
+    Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
+    Workload, early_end,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -309,12 +309,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
         if let Some(client) = W::dropped_by_isolated(leader).filter(|_| self.nemesis.can(Links)) {
             self.require_dropped(leader, client).await?;
         }
-        let (workload, is_cut) = (self.workload, self.nemesis.can(Links));
-        let has_resigned = async || match is_cut && workload.is_still_controller(leader).await {
-            true => Err("it still describes the quorum as its leader".to_owned()),
-            false => Ok(()),
-        };
-        self.nemesis.require(RESIGNS, &format!("n{leader} to resign in a minority"), has_resigned).await?;
+        self.workload.await_resignation(leader, self.nemesis).await?;
         self.await_failover(if count % 2 == 1 { role } else { "" }, leader).await?;
         self.wait(1000).await
     }

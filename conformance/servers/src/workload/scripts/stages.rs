@@ -143,7 +143,8 @@ impl<W: Scripted> Stages<'_, '_, W> {
     }
 
     async fn isolate(&mut self, node: Node) -> Result<(), Stop> {
-        if self.is_awaited(Stage::Restarted) && self.nemesis.can(Capability::Links) {
+        let is_cut = self.is_awaited(Stage::Restarted) && self.nemesis.can(Capability::Links);
+        if is_cut {
             self.nemesis.isolate(&[node])?;
         }
         self.nemesis.release();
@@ -152,6 +153,9 @@ impl<W: Scripted> Stages<'_, '_, W> {
             self.leave_out(Stage::Rejoined, "links cannot be cut");
         }
         self.enter(Stage::Isolated, Some(node)).await?;
+        if is_cut {
+            self.workload.await_resignation(node, self.nemesis).await?;
+        }
         let crashes = self.workload.context().has_crashes && self.nemesis.can(Capability::Processes);
         if crashes && self.is_awaited(Stage::Restarted) {
             self.nemesis.kill(&[node])?;
