@@ -117,13 +117,28 @@ impl Tree {
 
     /// How long their current threads have waited for a core. `None` if the kernel does not say.
     pub fn run_delay(&self) -> Option<Duration> {
-        let threads =
-            |member: Member| fs::read_dir(format!("/proc/{}/task", member.pid)).into_iter().flatten();
         let nanoseconds = |thread: fs::DirEntry| {
             fs::read_to_string(thread.path().join("schedstat")).ok()?.split(' ').nth(1)?.parse::<u64>().ok()
         };
-        let sum: u64 = self.members().into_iter().flat_map(threads).flatten().filter_map(nanoseconds).sum();
+        let sum: u64 = self.threads().filter_map(nanoseconds).sum();
         (sum > 0).then(|| Duration::from_nanos(sum))
+    }
+
+    /// The id of each of their threads that runs or waits for a core, and how often it has slept so far.
+    #[doc(hidden)]
+    pub fn sleeps_of_runnable_threads(&self) -> Vec<(u32, u64)> {
+        let sleeps = |thread: fs::DirEntry| {
+            let status = fs::read_to_string(thread.path().join("status")).ok()?;
+            let field = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+            field("State:").filter(|state| state.starts_with('R'))?;
+            Some((field("Pid:")?.parse().ok()?, field("voluntary_ctxt_switches:")?.parse().ok()?))
+        };
+        self.threads().filter_map(sleeps).collect()
+    }
+
+    fn threads(&self) -> impl Iterator<Item = fs::DirEntry> {
+        let of = |member: Member| fs::read_dir(format!("/proc/{}/task", member.pid)).into_iter().flatten();
+        self.members().into_iter().flat_map(of).flatten()
     }
 
     /// Their resident memory, in bytes.

@@ -14,15 +14,19 @@ use crate::launch::scope::ProcessRef;
 /// A cluster keeps the suite waiting if it has had no fault or repair for this long.
 const WAITING: Duration = Duration::from_secs(15);
 
-/// A server spins if it runs, or waits for a core, for this share of so many intervals in a row.
-const SHARE_MIN: f64 = 0.9;
+/// A thread spins if it sleeps at most this often in each of so many intervals. On an overloaded machine a sound server is
+/// runnable all the time too, but it still sleeps whenever its work is done.
+const SLEEPS_MAX: u64 = 2;
 const INTERVAL: Duration = Duration::from_secs(3);
 const INTERVALS: u32 = 5;
 
 static IS_MACHINE_TAKEN: AtomicBool = AtomicBool::new(false);
 
-/// How long each node has been runnable so far.
-type Runnable = BTreeMap<i32, Duration>;
+/// A node, and the id of one of its threads.
+type Thread = (i32, u32);
+
+/// How often each runnable thread has slept so far.
+type Runnable = BTreeMap<Thread, u64>;
 
 /// Watches one cluster.
 #[derive(Debug)]
@@ -31,8 +35,8 @@ pub(super) struct SpinWatch {
     has_machine: bool,
     disturbed: Instant,
     sampled: (Instant, Runnable),
-    /// For how many intervals each node has been busy.
-    busy: BTreeMap<i32, u32>,
+    /// For how many intervals each thread has been busy.
+    busy: BTreeMap<Thread, u32>,
 }
 
 impl Default for SpinWatch {
@@ -59,16 +63,15 @@ impl SpinWatch {
         }
         let is_watched = now - self.disturbed >= WAITING || self.is_machine_taken.load(Relaxed);
         let sample = if is_watched { runnable() } else { Runnable::new() };
-        let busy = sample.iter().filter_map(|(node, time)| {
-            let share = time.checked_sub(*self.sampled.1.get(node)?)?.div_duration_f64(passed);
-            let intervals = self.busy.get(node).unwrap_or(&0) + passed.div_duration_f64(INTERVAL) as u32;
-            (share >= SHARE_MIN).then_some((*node, intervals))
+        let busy = sample.iter().filter_map(|(thread, sleeps)| {
+            let intervals = self.busy.get(thread).unwrap_or(&0) + passed.div_duration_f64(INTERVAL) as u32;
+            (sleeps.checked_sub(*self.sampled.1.get(thread)?)? <= SLEEPS_MAX).then_some((*thread, intervals))
         });
         self.busy = busy.collect();
         self.sampled = (now, sample);
         match self.busy.iter().find(|(_, intervals)| **intervals >= INTERVALS) {
             None => self.release(),
-            Some((node, _)) if !self.has_machine && self.is_machine_taken.swap(true, Relaxed) => {
+            Some(((node, _), _)) if !self.has_machine && self.is_machine_taken.swap(true, Relaxed) => {
                 return Err(*node);
             }
             Some(_) => self.has_machine = true,
@@ -93,11 +96,13 @@ impl Nodes {
     pub(super) fn check_spinning(&mut self) -> Result<(), Fault> {
         let Some(watch) = &mut self.spin_watch else { return Ok(()) };
         let runnable = || {
-            let nodes = self.processes.iter().filter_map(|(who, process)| match who {
-                ProcessRef::Node(id) => Some((*id, process.tree().cpu_time() + process.tree().run_delay()?)),
-                ProcessRef::Service(_) => None,
-            });
-            nodes.collect()
+            let mut all = Runnable::new();
+            for (who, process) in &self.processes {
+                let ProcessRef::Node(node) = *who else { continue };
+                let threads = process.tree().sleeps_of_runnable_threads();
+                all.extend(threads.into_iter().map(|(thread, sleeps)| ((node, thread), sleeps)));
+            }
+            all
         };
         watch.check(Instant::now(), runnable).map_err(|node| {
             Fault::Broken(format!(
@@ -112,15 +117,15 @@ impl Nodes {
 mod tests {
     use super::*;
 
-    /// When each cluster ends, if its node is runnable for this share of the time, and it gets faults until that second.
-    fn ends<const N: usize>(clusters: [(f64, u64); N]) -> [Option<u64>; N] {
+    /// When each cluster ends, if its node sleeps this often in a second, and it gets faults until that second.
+    fn ends<const N: usize>(clusters: [(u64, u64); N]) -> [Option<u64>; N] {
         let (machine, start) = (&*Box::leak(Box::default()), Instant::now());
         let (mut watches, mut ends) = (clusters.map(|_| SpinWatch::new(machine, start)), [None; N]);
         for second in 0..100 {
-            for ((watch, end), (share, last_fault)) in watches.iter_mut().zip(&mut ends).zip(clusters) {
+            for ((watch, end), (sleeps, last_fault)) in watches.iter_mut().zip(&mut ends).zip(clusters) {
                 let time = Duration::from_secs(second);
                 watch.disturbed = start + Duration::from_secs(second.min(last_fault));
-                if watch.check(start + time, || [(1, time.mul_f64(share))].into()).is_err() {
+                if watch.check(start + time, || [((1, 1), second * sleeps)].into()).is_err() {
                     end.get_or_insert(second);
                 }
             }
@@ -132,11 +137,11 @@ mod tests {
 
     #[test]
     fn first_cluster_that_spins_during_a_wait_ends_the_others_that_spin() {
-        assert_eq!(ends([(1.0, 0), (1.0, 0), (1.0, 99), (0.8, 0)]), [None, Some(30), Some(45), None]);
+        assert_eq!(ends([(0, 0), (0, 0), (0, 99), (3, 0)]), [None, Some(30), Some(45), None]);
     }
 
     #[test]
     fn busy_clusters_go_on_while_none_of_them_keeps_the_suite_waiting() {
-        assert_eq!(ends([(1.0, 99), (1.0, 99), (0.1, 0)]), [None; 3]);
+        assert_eq!(ends([(0, 99), (0, 99), (3, 0)]), [None; 3]);
     }
 }
