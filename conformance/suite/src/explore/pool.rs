@@ -15,7 +15,7 @@ use crate::targets::Builder;
 pub(super) struct Pool<'a> {
     jobs: Sender<(usize, Job, Instant)>,
     runs: Receiver<(usize, Job, Option<Run>)>,
-    /// The index of the first failed job in this batch.
+    /// The index of the job in this batch after which no other starts.
     failed: &'a AtomicUsize,
     pub(super) known: &'a Known,
 }
@@ -92,7 +92,9 @@ impl Pool<'_> {
         for (place, job, run) in self.runs.iter().take(results.len()) {
             results[place] = run.map(|run| (job, run));
         }
-        results.truncate(self.failed.load(Ordering::Relaxed).saturating_add(1));
-        results.into_iter().flatten().collect()
+        let mut results = Vec::from_iter(results.into_iter().flatten());
+        let failed = results.iter().position(|(_, run)| self.known.new_failure(&run.verdict).is_some());
+        results.truncate(failed.map_or(usize::MAX, |place| place + 1));
+        results
     }
 }
