@@ -187,6 +187,7 @@ impl Player {
             let text = format!("{} ({why})", self.steps[place]);
             let may_be_refusal =
                 !order::is_prompt_vote_response(&self.steps[..=place]) && !why.ends_with(compound::TIMED_OUT);
+            self.fetches.may_be_unseen = true;
             self.missed.get_or_insert(Missed { place, text, may_be_refusal });
         }
         self.look()?;
@@ -268,10 +269,7 @@ impl Player {
         self.acts.extend([Act::Sent(envelope.clone()), Act::Delivered(envelope)]);
         match kind {
             Kind::Position => self.fetches.note_request(self.with_disk(from), &text),
-            // A step that was given up may have taken effect unseen.
-            Kind::Records if self.missed.is_none() => {
-                self.fetches.check_response(self.with_disk(from), &text)?
-            }
+            Kind::Records => self.fetches.check_response(self.with_disk(from), &text)?,
             _ => {}
         }
         Ok(())
@@ -349,7 +347,7 @@ impl Player {
         for (_, node) in BTreeSet::from_iter(epochs) {
             let Some(leadership) = self.controllers()?.leadership(node)? else { continue };
             self.fetches.note_leader(&leadership);
-            let caught_up = self.fetches.caught_up(&leadership.view).filter(|_| self.missed.is_none());
+            let caught_up = self.fetches.caught_up(&leadership.view);
             let voters = voters::check(self.with_disk(node), &initial, caught_up.as_deref(), leadership)?;
             self.history.voters.insert(node, voters.iter().map(|voter| voter.node).collect());
             self.voters = voters;
@@ -364,6 +362,7 @@ impl Player {
         if !self.wiped.is_empty() {
             return Ok(());
         }
+        self.fetches.may_be_unseen = true;
         self.controllers()?.resume_messages();
         let within = Duration::from_secs(scenario.within_seconds.unwrap_or(Scenario::WITHIN_SECONDS).into());
         self.until(within, "the quorum did not commit again", |player| {

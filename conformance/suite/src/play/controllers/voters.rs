@@ -86,6 +86,8 @@ fn check_commit(
 /// Checks commits by the fetches and their responses. A leader that commits its own removal resigns before it can be asked.
 #[derive(Default)]
 pub(super) struct Fetches {
+    /// Set once all messages pass, or a step that may still take effect was given up. It ends the checks.
+    pub(super) may_be_unseen: bool,
     /// For each epoch, the highest offset that each replica has fetched from.
     offsets: BTreeMap<u64, BTreeMap<Voter, u64>>,
     /// The last voter change in the log of each epoch's leader, if it has made that itself.
@@ -106,7 +108,11 @@ impl Fetches {
 
     /// The replicas that have shown a leader a record of its epoch. `None` if that began before the first step.
     pub(super) fn caught_up(&self, leader: &NodeView) -> Option<Vec<Voter>> {
-        let first = leader.log.iter().position(|entry| entry.epoch == leader.epoch).filter(|at| *at > 0)?;
+        let first = leader
+            .log
+            .iter()
+            .position(|entry| entry.epoch == leader.epoch)
+            .filter(|at| *at > 0 && !self.may_be_unseen)?;
         let offsets = self.offsets.get(&leader.epoch).into_iter().flatten();
         Some(
             offsets
@@ -127,8 +133,8 @@ impl Fetches {
         let Some((epoch, committed)) = field(text, "epoch").zip(field(text, "high-watermark")) else {
             return Ok(());
         };
-        let is_of_leader = field(text, "leader") == Some(from.node.0.into());
-        let Some(change) = self.changes.get(&epoch).filter(|it| is_of_leader && it.offset < committed) else {
+        let is_checked = !self.may_be_unseen && field(text, "leader") == Some(from.node.0.into());
+        let Some(change) = self.changes.get(&epoch).filter(|it| is_checked && it.offset < committed) else {
             return Ok(());
         };
         let mut log_ends = self.offsets.get(&epoch).cloned().unwrap_or_default();
