@@ -268,12 +268,13 @@ impl Wire {
         listener: Listener,
     ) -> Result<Connection, NoResponse> {
         let connector = self.connector.clone();
+        let controller =
+            (listener == Listener::Controller).then(|| self.controller_address(node)).transpose()?;
         let connections = self.connections(node)?;
-        let (held, place) = match listener {
-            Listener::Broker => (&mut connections.broker, Some(connections.place.broker_address())),
-            Listener::Controller => (&mut connections.controller, connections.place.controller_address()),
+        let (held, place) = match controller {
+            Some(address) => (&mut connections.controller, address),
+            None => (&mut connections.broker, connections.place.broker_address()),
         };
-        let place = place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))?;
         if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }

@@ -106,12 +106,13 @@ impl Cluster {
     /// A scenario does not know of the records from before its first step. So a follower with a new disk gets them unasked.
     pub(super) fn restore_start(&mut self, link @ (follower, leader): Link) -> Result<(), Fault> {
         let (start, deadline) = (self.stopped()?.start.1.unsigned_abs(), Instant::now() + SENDING);
-        if self.standing(follower)?.map(|it| it.0) != self.standing(leader)?.map(|it| it.0) {
+        let is_behind = |end: Option<(u64, u64)>| end.is_some_and(|end| end.1 < start);
+        if !is_behind(self.stopped()?.gate.log_end(follower))
+            || self.standing(follower)?.map(|it| it.0) != self.standing(leader)?.map(|it| it.0)
+        {
             return Ok(());
         }
-        while Instant::now() < deadline
-            && self.stopped()?.gate.log_end(follower).is_some_and(|end| end.1 < start)
-        {
+        while Instant::now() < deadline && is_behind(self.stopped()?.gate.log_end(follower)) {
             self.stopped()?.fetching.insert(link);
             self.bring_request(&[Type::Fetch], link)?;
             self.bring_response(&[Type::FetchResponse], link)?;

@@ -251,8 +251,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// A node that is down loses power, if it can.
     pub(super) fn power_off(&mut self, node: Node) -> Result<(), Stop> {
-        if let Some(servers) = self.nodes.as_ref().filter(|_| self.can(Capability::LostTails)) {
-            let text = servers.lose_unflushed(&[node])?;
+        let before = self.set_power_losses(true);
+        let text = self.lose_power(&[node]);
+        self.set_power_losses(before);
+        if let Some(text) = text? {
             self.record(Action::Stop, vec![node], Vec::new()).ok(|op| describe(op, Some(text)));
         }
         Ok(())

@@ -14,6 +14,7 @@ pub fn needs_adapter() -> Fault {
 
 /// What a leader shows of a quorum whose voters can change.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Leadership {
     pub(crate) view: NodeView,
     pub(crate) records: Vec<VotersRecord>,

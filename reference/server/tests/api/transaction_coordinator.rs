@@ -301,8 +301,11 @@ fn what_cannot_be_coordinated_is_refused_with_its_reason() {
 
 #[test]
 fn flaw_needs_a_build_that_has_it() {
-    let (name, reason) =
-        if cfg!(feature = "flaws") { ("G99", "G01, G02") } else { ("G02", "this build has no flaws") };
+    let (name, reason) = if cfg!(feature = "flaws") {
+        ("G99", "expected one of A01, ")
+    } else {
+        ("G02", "this build has no flaws")
+    };
     run(async {
         let place = places(1, &[("highwater.flaw", name)]).remove(0);
         let refused = Server::start(place.config.clone(), Sockets::new()).await.expect_err("refused");
