@@ -14,27 +14,28 @@ use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::{Client, Failure, TIMEOUT};
 use crate::workload::{Nemesis, Requirement, Stop};
 
-const ONE_VOTE: Requirement =
+pub(super) const ONE_VOTE: Requirement =
     ("kraft/vote/1", "one vote in each epoch, for the first candidate, and none once its leader is known");
 const COMPARES_LOGS: Requirement = ("kraft/vote/2", "a vote for a log only if it is at least as up to date");
-const STORES_VOTE: Requirement = ("kraft/vote/3", "that a vote outlasts a restart");
+pub(super) const STORES_VOTE: Requirement = ("kraft/vote/3", "that a vote outlasts a restart");
 const REFUSES_INVALID: Requirement =
     ("kraft/vote/6", "that an invalid vote request is rejected, and changes nothing");
-const ADOPTS_EPOCH: Requirement =
+pub(super) const ADOPTS_EPOCH: Requirement =
     ("kraft/epoch/1", "that a voter adopts a later epoch, and rejects an earlier one");
 const RESTARTS_RESIGNED: Requirement =
     ("kraft/epoch/2", "that a leader does not lead its epoch after a restart");
 const KNOWS_ITSELF: Requirement =
     ("kraft/epoch/3", "that a voter rejects a request for another id or directory");
-const STORES_EPOCH: Requirement = ("kraft/epoch/7", "that an epoch outlasts a restart");
+pub(super) const STORES_EPOCH: Requirement = ("kraft/epoch/7", "that an epoch outlasts a restart");
 const PROTECTS_LEADER: Requirement =
     ("kraft/prevote/2", "that a voter rejects pre-votes only while it leads, or fetches from a leader");
 const COMPARES_FOR_PRE_VOTE: Requirement =
     ("kraft/prevote/3", "a pre-vote for a log only if it is at least as up to date");
-const PROMISES_NOTHING: Requirement = ("kraft/prevote/4", "that pre-votes neither cast nor free a vote");
+pub(super) const PROMISES_NOTHING: Requirement =
+    ("kraft/prevote/4", "that pre-votes neither cast nor free a vote");
 
 /// The distance between the played epochs. It tells them from those that the voter begins itself.
-const STRIDE: i32 = 100;
+pub(super) const STRIDE: i32 = 100;
 
 /// Time for a voter with short timeouts to ask for pre-votes, and to give up.
 const ELECTION: Duration = Duration::from_millis(1100);
@@ -108,10 +109,8 @@ impl Peers<'_, '_> {
     }
 
     fn restart(&mut self) -> Result<(), Stop> {
-        let node = self.cluster.node;
-        self.nemesis.kill(&[node])?;
-        self.client.disconnect(node);
-        self.nemesis.start(&[node])
+        self.started = super::restart(self.nemesis, &mut self.client, self.cluster.node)?;
+        Ok(())
     }
 }
 

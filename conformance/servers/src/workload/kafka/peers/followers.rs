@@ -13,14 +13,15 @@ use crate::probe::OBSERVER;
 use crate::workload::deadline::POLL;
 use crate::workload::{Reason, Requirement};
 
-const COMMITS: Requirement =
+pub(super) const COMMITS: Requirement =
     ("kraft/commit/3", "that a leader commits what a majority of the voters has, and no more");
 const KEEPS_COMMITS: Requirement = ("kraft/commit/4", "that a leader's high watermark never decreases");
 const VALIDATES: Requirement = ("kraft/fetch/1", "that only a valid fetch acknowledges its offset");
 pub(super) const FENCES: Requirement = ("kraft/fetch/2", "that only the leader of a fetch's epoch serves it");
 const DIVERGES: Requirement = ("kraft/fetch/3", "that a leader tells a follower where their logs diverge");
 const REFUSES_INVALID: Requirement = ("kraft/fetch/5", "that an invalid fetch is rejected");
-const PARKS: Requirement = ("kraft/fetch/7", "that a leader parks a fetch when it has nothing to send");
+pub(super) const PARKS: Requirement =
+    ("kraft/fetch/7", "that a leader parks a fetch when it has nothing to send");
 const IGNORES_OBSERVERS: Requirement = ("kraft/observers/1", "that only voters count towards a majority");
 const KNOWS_DIRECTORIES: Requirement =
     ("kraft/voters/8", "that only fetches from a voter's own directory count");
@@ -30,7 +31,7 @@ const NEW_BROKER: i32 = 8_999;
 
 const WAIT: Duration = Duration::from_millis(100);
 
-fn observer(number: i32) -> Replica {
+pub(super) fn observer(number: i32) -> Replica {
     Replica { id: OBSERVER - number, directory: Uuid::ZERO }
 }
 

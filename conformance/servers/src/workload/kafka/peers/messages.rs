@@ -36,7 +36,7 @@ pub(super) struct Reply {
 }
 
 impl Reply {
-    fn new(code: i16, epoch: i32, leader: i32) -> Self {
+    pub(super) fn new(code: i16, epoch: i32, leader: i32) -> Self {
         Self { code, epoch: Some(epoch), leader: (leader >= 0).then_some(leader), ..Self::default() }
     }
 

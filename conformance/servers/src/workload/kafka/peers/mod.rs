@@ -5,7 +5,11 @@
 mod brokers;
 mod candidates;
 mod followers;
+mod leaders;
+mod listeners;
 mod messages;
+mod others;
+mod voters;
 
 use std::time::Duration;
 
@@ -16,6 +20,7 @@ use highwater_proxy::Messages;
 use highwater_wire::messages::broker_registration::request::{Feature, Listener};
 use highwater_wire::messages::{BrokerRegistrationRequest, VoteRequest};
 use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
+use tokio::time::Instant;
 
 use super::Kafka;
 use super::client::{Client, Failure, TIMEOUT};
@@ -27,6 +32,11 @@ use messages::{QuorumRequest, Replica, Reply};
 const BROKERS: &str = "played-brokers";
 const FOLLOWERS: &str = "played-followers";
 const CANDIDATES: &str = "played-candidates";
+const LEADERS: &str = "played-leaders";
+const VOTERS: &str = "played-voters";
+
+/// The sequences in which only one node runs.
+const ALONE: [&str; 4] = [FOLLOWERS, CANDIDATES, LEADERS, VOTERS];
 
 /// An offset beyond every log's end.
 const FAR: i64 = 1 << 40;
@@ -50,6 +60,7 @@ impl From<Stop> for Halt {
 }
 
 /// What a peer must know of the cluster.
+#[derive(Clone)]
 struct Cluster {
     id: Str,
     /// Each allows only its finalized level, if it has one.
@@ -68,6 +79,8 @@ struct Peers<'a, 'n> {
     /// Connects to the controller ports.
     client: Client,
     cluster: Cluster,
+    /// Since when the node has been running without a controller to register with.
+    started: Instant,
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
@@ -77,33 +90,48 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
         names.iter().for_each(|name| statuses.record_sequence(name, completed.clone().err()));
     };
     if let Err(why) = is_possible(kafka, nemesis, &mut client).await? {
-        record(&[BROKERS, FOLLOWERS, CANDIDATES], Err(why));
+        record(&[&[BROKERS], &ALONE[..]].concat(), Err(why));
         return Ok(());
     }
     record(&[BROKERS], brokers::run(&mut client, nemesis).await?);
 
     if nemesis.voters() < 3 || !nemesis.can(Capability::Processes) {
         let why = Reason::needs("a cluster with three voters that can be killed");
-        record(&[FOLLOWERS, CANDIDATES], Err(why));
+        record(&ALONE, Err(why));
         return Ok(());
     }
     candidates::ask_live_voters(&mut client, nemesis).await?;
     let cluster = Cluster::find(&mut client, nemesis).await?;
     if cluster.followers.len() < 2 {
-        record(&[FOLLOWERS, CANDIDATES], Err("the quorum has fewer than three voters".into()));
+        record(&ALONE, Err("the quorum has fewer than three voters".into()));
         return Ok(());
     }
     // The proxies cannot count the played voters.
     nemesis.messages().inspect(Messages::allow_voter_changes);
     nemesis.kill(&nemesis.others(cluster.node))?;
-    let (mut peers, mut committed) = (Peers { nemesis, client: client.peer(), cluster }, None);
+    let (mut peers, mut committed) =
+        (Peers { nemesis, client: client.peer(), cluster, started: Instant::now() }, None);
     record(&[FOLLOWERS], completed(peers.play_followers(&mut committed).await)?);
     let played = match committed {
         Some(committed) => peers.play_candidates(committed).await,
         None => Err(Halt::LeftOut("an unplanned election came between".to_owned())),
     };
-    record(&[CANDIDATES], completed(played)?);
+    let played = completed(played)?;
+    record(&[CANDIDATES], played.clone());
+    let played = if played.is_ok() { completed(peers.respond().await)? } else { played };
+    record(&[LEADERS, VOTERS], played);
     Ok(())
+}
+
+/// The node also loses power, if it can. Returns the time of its start.
+fn restart(nemesis: &mut Nemesis<'_, Op>, client: &mut Client, node: Node) -> Result<Instant, Stop> {
+    nemesis.crash(&[node])?;
+    client.disconnect(node);
+    nemesis.start(&[node]).map(|()| Instant::now())
+}
+
+fn violated(node: Node, requirement: Requirement, found: &str) -> Stop {
+    Stop::Violated(requirement, format!("with the suite in place of the other voters, n{node} {found}"))
 }
 
 async fn is_possible(
@@ -216,6 +244,12 @@ fn is_unencoded<R: QuorumRequest>(reply: &Reply) -> bool {
 }
 
 impl Peers<'_, '_> {
+    async fn respond(&mut self) -> Result<(), Halt> {
+        let mut others = self.listen().await?;
+        leaders::play(&mut others, self.nemesis).await?;
+        Ok(voters::play(&mut others, self.nemesis).await?)
+    }
+
     /// Asks the only node that runs. A request to the quorum may be repeated, so it is until the node responds.
     async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Halt> {
         let (client, node) = (&mut self.client, self.cluster.node);
@@ -227,10 +261,6 @@ impl Peers<'_, '_> {
     }
 
     fn require(&self, requirement: Requirement, holds: bool, found: &str) -> Result<(), Halt> {
-        if holds {
-            return Ok(());
-        }
-        let found = format!("with the suite in place of the other voters, n{} {found}", self.cluster.node);
-        Err(Stop::Violated(requirement, found).into())
+        if holds { Ok(()) } else { Err(violated(self.cluster.node, requirement, found).into()) }
     }
 }

@@ -1,0 +1,284 @@
+//! Leads a voter whose peers are dead. Each of its fetches shows what the last response has done to its log.
+
+use highwater_conformance_history::kafka::Op;
+use highwater_core::NodeId;
+use highwater_core::batch::{BatchBuilder, ControlRecord, control_batch};
+use highwater_core::controller::{MetadataRecord, NoOpRecord};
+use highwater_core::quorum::ReplicaKey;
+use highwater_wire::messages::fetch::response::{EpochEndOffset, SnapshotId};
+use highwater_wire::{ErrorCode, Uuid};
+use tokio::time::sleep;
+
+use super::candidates::ADOPTS_EPOCH;
+use super::listeners::{Body, Request};
+use super::messages::{LogEnd, Reply};
+use super::others::{Attempt, Miss, Others, QUIET, require};
+use crate::client::now;
+use crate::workload::{Nemesis, Requirement, Stop};
+
+const REPLICATES: Requirement = (
+    "kraft/fetch/3",
+    "that a follower appends its leader's batches, and truncates to where their logs diverge",
+);
+const CORRELATES: Requirement =
+    ("kraft/fetch/4", "that a follower accepts only the response to its outstanding fetch");
+const DROPS_LATER_EPOCHS: Requirement =
+    ("kraft/fetch/6", "that a follower drops the batches of a later epoch than that of its fetch");
+const COMMITS_VERIFIED: Requirement =
+    ("kraft/commit/5", "that a follower takes a high watermark only as far as its log is verified");
+const FLUSHES: Requirement = ("kraft/flush/1", "that a follower flushes records before it acknowledges them");
+const FETCHES_SNAPSHOTS: Requirement =
+    ("kraft/snapshot/1", "that a follower fetches the snapshot that its leader names, part by part");
+
+/// How far a leader's log is ahead, where the follower never gets to its end.
+const AHEAD: i64 = 1000;
+
+/// A fetch that waits for its response.
+pub(super) struct Fetch {
+    request: Request,
+    pub(super) log: LogEnd,
+    high_watermark: Option<i64>,
+}
+
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    others.step(nemesis, REPLICATES, "append whole batches", Others::send_batches).await?;
+    others.step(nemesis, CORRELATES, "ignore deposed leaders", Others::respond_late).await?;
+    others.step(nemesis, ADOPTS_EPOCH, "follow the leader that an error names", Others::redirect).await?;
+    others
+        .step(nemesis, FETCHES_SNAPSHOTS, "give up snapshots that are gone", Others::abandon_snapshots)
+        .await?;
+    let log = others.step(nemesis, REPLICATES, "truncate its log in steps", Others::diverge).await?;
+    others.restart(nemesis)?;
+    let has_kept = async |others: &mut Others| {
+        let fetch = others.lead(0).await?;
+        others.require_log(FLUSHES, fetch.log, log, "a crash")
+    };
+    others.step(nemesis, FLUSHES, "fetch after a crash", has_kept).await
+}
+
+impl Others {
+    /// A response may end within a batch. A leader that is deposed while it sends one may send its successor's batches.
+    async fn send_batches(&mut self) -> Attempt {
+        let fetch = self.lead(0).await?;
+        let epoch = self.epoch;
+        let (mut records, log) = self.batches(fetch.log, &[epoch - 1, epoch - 1, epoch]);
+        let (next, _) = self.batches(log, &[epoch]);
+        records.extend(&next[..next.len() - 1]);
+        fetch.request.respond(self.with_records(records));
+        let fetch = self.fetch_from(REPLICATES, log, "three batches and a part of another").await?;
+
+        let (records, _) = self.batches(log, &[epoch, epoch + 1, epoch + 1]);
+        fetch.request.respond(self.with_records(records));
+        self.fetch_from(DROPS_LATER_EPOCHS, (epoch, log.1 + 1), "one batch of its epoch and two of the next")
+            .await
+            .map(drop)
+    }
+
+    /// The successor is another voter, and then the same one.
+    async fn respond_late(&mut self) -> Attempt {
+        let mut fetch = self.lead_and_append().await?;
+        let log = fetch.log;
+        for (successor, truncates) in [(1, false), (0, true), (0, false), (0, true)] {
+            let (after, late) = match truncates {
+                true => ("a deposed leader's diverging epoch", self.diverging((log.0, log.1 - 1))),
+                false => {
+                    ("a deposed leader's records", self.with_records(self.batches(log, &[self.epoch]).0))
+                }
+            };
+            self.announce(successor).await?;
+            fetch.request.respond(late);
+            sleep(QUIET).await;
+            // No fetch of the new epoch is older than this log.
+            self.log_ends.clear();
+            self.fetch_from(CORRELATES, log, after).await?.request.respond(self.reply(ErrorCode::NONE));
+            fetch = self.fetch_from(CORRELATES, log, after).await?;
+        }
+        Ok(())
+    }
+
+    /// Both announcements are lost. The second leader is elected only after the fetch was refused, so the node must ask for it.
+    async fn redirect(&mut self) -> Attempt {
+        let fetch = self.lead(0).await?;
+        self.enter_epoch(Some(self.cluster.followers[1]));
+        self.refuse(fetch.request);
+        self.await_adoption("a fenced fetch").await?;
+        let fetch = self.fetch().await?;
+        self.enter_epoch(None);
+        self.refuse(fetch.request);
+        self.await_adoption("a fenced fetch").await?;
+        let request = self.next("request while it knew no leader", |_| true).await?;
+        self.leader = self.cluster.followers.iter().copied().find(|it| it.id != request.to);
+        self.refuse(request);
+        self.await_adoption("a response that names the leader").await
+    }
+
+    /// The leader deletes the first snapshot, and is deposed during the second.
+    async fn abandon_snapshots(&mut self) -> Attempt {
+        let mut fetch = self.lead(0).await?;
+        let (log, header) = (fetch.log, ControlRecord::SnapshotHeader { last_contained_timestamp: now() });
+        for (end_offset, is_deposed) in [(log.1 + AHEAD, false), (log.1 + 2 * AHEAD, true)] {
+            let (epoch, mut reply) = (self.epoch, self.reply(ErrorCode::NONE));
+            reply.fetched.snapshot_id = SnapshotId { end_offset, epoch };
+            fetch.request.respond(reply);
+            let mut position = 0;
+            for part in control_batch(0, epoch, now(), std::slice::from_ref(&header)).chunks(50) {
+                self.fetch_of_snapshot((epoch, end_offset), position)
+                    .await?
+                    .respond(self.with_records(part.to_vec()));
+                position += part.len() as i64;
+            }
+            let request = self.fetch_of_snapshot((epoch, end_offset), position).await?;
+            if is_deposed {
+                self.enter_epoch(Some(self.cluster.followers[1]));
+                self.refuse(request);
+            } else {
+                request.respond(self.reply(ErrorCode::SNAPSHOT_NOT_FOUND));
+            }
+            fetch = self.fetch_from(FETCHES_SNAPSHOTS, log, "a part of a snapshot").await?;
+        }
+        Ok(())
+    }
+
+    /// The follower gets two batches each of four epochs. Returns the end of the log that it has acknowledged at last.
+    async fn diverge(&mut self) -> Attempt<LogEnd> {
+        let fetch = self.lead(0).await?;
+        let (base, [a, b, c, d]) = (fetch.log.1, [6, 4, 2, 0].map(|back| self.epoch - back));
+        self.append(fetch, &[a, a, b, b, c, c, d, d], -1).await?;
+
+        let fetch = self.lead(1).await?;
+        fetch.request.respond(self.diverging((c, base + 7)));
+        self.fetch_from(REPLICATES, (c, base + 6), "a diverging epoch that is longer at the leader").await?;
+
+        // This leader has one batch of the first epoch, and then a long epoch that the follower has missed.
+        let mut fetch = self.lead(0).await?;
+        let steps = [
+            ((b + 1, base + AHEAD - 1), (b, base + 4), "a diverging epoch that it lacks"),
+            ((a, base + 1), (a, base + 1), "a diverging epoch that is shorter at the leader"),
+        ];
+        for (diverging, log, after) in steps {
+            let mut reply = self.diverging(diverging);
+            reply.fetched.high_watermark = base + AHEAD;
+            fetch.request.respond(reply);
+            fetch = self.fetch_from(REPLICATES, log, after).await?;
+            fetch.require_committed_within(base + 1)?;
+        }
+        // These offsets were flushed before the truncation.
+        let fetch = self.append(fetch, &[b + 1, b + 1], base + AHEAD).await?;
+        fetch.require_committed_within(fetch.log.1).map(|()| fetch.log)
+    }
+
+    /// Leaves the node with a tail that is not committed.
+    pub(super) async fn lead_and_append(&mut self) -> Attempt<Fetch> {
+        let fetch = self.lead(0).await?;
+        self.append(fetch, &[self.epoch; 2], -1).await
+    }
+
+    pub(super) async fn announce(&mut self, place: usize) -> Attempt {
+        let leader = self.cluster.followers[place];
+        self.enter_epoch(Some(leader));
+        self.tell(self.cluster.begin(leader, self.epoch)).await.map(drop)
+    }
+
+    /// The voter at this place begins an epoch. That must not change the log.
+    async fn lead(&mut self, place: usize) -> Attempt<Fetch> {
+        self.announce(place).await?;
+        if let Some(log) = self.log_ends.last() {
+            return self.fetch_from(REPLICATES, *log, "an election").await;
+        }
+        self.fetch().await
+    }
+
+    async fn append(&mut self, fetch: Fetch, epochs: &[i32], high_watermark: i64) -> Attempt<Fetch> {
+        let (records, log) = self.batches(fetch.log, epochs);
+        let mut reply = self.with_records(records);
+        reply.fetched.high_watermark = high_watermark;
+        fetch.request.respond(reply);
+        self.fetch_from(REPLICATES, log, &format!("{} batches", epochs.len())).await
+    }
+
+    /// The node's next request to its leader, which must be a fetch.
+    async fn fetch(&mut self) -> Attempt<Fetch> {
+        let request = self.next_at_leader().await?;
+        let Body::Fetch { log, high_watermark } = request.body else {
+            return Err(Miss::Late(format!("it sent {} to its leader, instead of a fetch", request.body)));
+        };
+        let text = format!("sent {} to the leader of epoch {}", request.body, self.epoch);
+        require(DROPS_LATER_EPOCHS, log.0 <= self.epoch, &text)?;
+        require(REPLICATES, (0..super::FAR).contains(&log.1), text)?;
+        self.log_ends.push(log);
+        Ok(Fetch { request, log, high_watermark: Some(high_watermark).filter(|it| *it < i64::MAX) })
+    }
+
+    async fn fetch_from(&mut self, requirement: Requirement, log: LogEnd, after: &str) -> Attempt<Fetch> {
+        let fetch = self.fetch().await?;
+        self.require_log(requirement, fetch.log, log, after).map(|()| fetch)
+    }
+
+    async fn fetch_of_snapshot(&mut self, snapshot: LogEnd, position: i64) -> Attempt<Request> {
+        let (request, expected) = (self.next_at_leader().await?, Body::FetchSnapshot { snapshot, position });
+        match request.body == expected {
+            true => Ok(request),
+            false => Err(Miss::Late(format!("it sent {}, instead of {expected}", request.body))),
+        }
+    }
+
+    async fn next_at_leader(&mut self) -> Attempt<Request> {
+        let leader = self.leader.map(|it| it.id);
+        self.next("request to its leader", |it| Some(it.to) == leader).await
+    }
+
+    /// `found` is from the last fetch.
+    fn require_log(&self, requirement: Requirement, found: LogEnd, expected: LogEnd, after: &str) -> Attempt {
+        let text = format!(
+            "fetched from offset {} of epoch {} after {after}, instead of offset {} of epoch {}",
+            found.1, found.0, expected.1, expected.0
+        );
+        match found != expected && self.log_ends.iter().rev().skip(1).any(|earlier| *earlier == found) {
+            true => Err(Miss::Late(format!("it {text}"))),
+            false => require(requirement, found == expected, text),
+        }
+    }
+
+    fn with_records(&self, records: Vec<u8>) -> Reply {
+        let mut reply = self.reply(ErrorCode::NONE);
+        reply.fetched.records = Some(records.into());
+        reply
+    }
+
+    fn diverging(&self, (epoch, end_offset): LogEnd) -> Reply {
+        let mut reply = self.reply(ErrorCode::NONE);
+        reply.fetched.diverging_epoch = EpochEndOffset { epoch, end_offset };
+        reply
+    }
+
+    /// Continues a log with one record for each of these epochs, and returns its new end. No record changes the metadata.
+    fn batches(&self, mut log: LogEnd, epochs: &[i32]) -> (Vec<u8>, LogEnd) {
+        let all = self.cluster.followers.iter().chain([&self.cluster.leader]);
+        let voters = Vec::from_iter(all.map(|it| ReplicaKey { id: NodeId(it.id), directory: Uuid::ZERO }));
+        let leader = self.leader.map_or(voters[0].id, |it| NodeId(it.id));
+        let change = [ControlRecord::LeaderChange { version: 0, leader, granting: voters.clone(), voters }];
+        let (mut records, mut no_op) = (Vec::new(), Vec::new());
+        MetadataRecord::NoOp(NoOpRecord {}).encode(0, &mut no_op);
+        for &epoch in epochs {
+            if epoch == log.0 {
+                let mut batch = BatchBuilder::new(log.1, epoch);
+                batch.record(now(), None, Some(&no_op));
+                records.extend(batch.build());
+            } else {
+                records.extend(control_batch(log.1, epoch, now(), &change));
+            }
+            log = (epoch, log.1 + 1);
+        }
+        (records, log)
+    }
+}
+
+impl Fetch {
+    fn require_committed_within(&self, verified: i64) -> Attempt {
+        let found = self.high_watermark.unwrap_or(-1);
+        let text = format!(
+            "has the high watermark {found}, while its log matches its leader's only below offset {verified}"
+        );
+        require(COMMITS_VERIFIED, found <= verified, text)
+    }
+}

@@ -1,0 +1,267 @@
+//! Listens in place of dead voters, and hands over the quorum's requests to them.
+
+use std::error::Error;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use highwater_net::{TcpListener, TcpStream};
+use highwater_wire::frame::Frame;
+use highwater_wire::header::{ApiHeader, ApiHeaderError};
+use highwater_wire::messages::fetch::response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData};
+use highwater_wire::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, BeginQuorumEpochRequest, BeginQuorumEpochResponse,
+    EndQuorumEpochRequest, EndQuorumEpochResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
+    FetchSnapshotResponse, UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch,
+    end_quorum_epoch, fetch_snapshot, vote,
+};
+use highwater_wire::{ApiKey, ApiRequest, EncodeError, ErrorCode, Message};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+
+use super::messages::{LogEnd, Reply};
+use crate::probe::METADATA_LOG;
+use crate::wire::METADATA_TOPIC;
+
+/// Far more than any request of the quorum, and than the connections of one node to another.
+const FRAME_MAX: u32 = 1 << 16;
+const CONNECTIONS_MAX: usize = 256;
+
+/// No played snapshot is sent to its end.
+const SNAPSHOT_BYTES: i64 = 1 << 20;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Body {
+    Vote {
+        pre_vote: bool,
+        log: LogEnd,
+    },
+    Begin,
+    End {
+        successors: Vec<i32>,
+    },
+    /// The high watermark is `i64::MAX` if the request has none.
+    Fetch {
+        log: LogEnd,
+        high_watermark: i64,
+    },
+    FetchSnapshot {
+        snapshot: LogEnd,
+        position: i64,
+    },
+}
+
+impl fmt::Display for Body {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Vote { pre_vote, log: (epoch, offset) } => {
+                let kind = if *pre_vote { "pre-vote" } else { "vote" };
+                write!(f, "a request for a {kind} with a log up to offset {offset} of epoch {epoch}")
+            }
+            Self::Begin => f.write_str("BeginQuorumEpoch"),
+            Self::End { successors } => write!(f, "EndQuorumEpoch with the successors {successors:?}"),
+            Self::Fetch { log: (epoch, offset), .. } => {
+                write!(f, "a fetch from offset {offset} of epoch {epoch}")
+            }
+            Self::FetchSnapshot { snapshot: (epoch, offset), position } => {
+                write!(f, "a fetch from byte {position} of the snapshot at offset {offset} of epoch {epoch}")
+            }
+        }
+    }
+}
+
+/// It holds up its connection until it has a response. Dropping it closes the connection.
+pub(super) struct Request {
+    /// The voter's id.
+    pub(super) to: i32,
+    pub(super) epoch: i32,
+    pub(super) body: Body,
+    response: oneshot::Sender<Reply>,
+}
+
+impl Request {
+    pub(super) fn respond(self, reply: Reply) {
+        // The connection only ends with the listeners.
+        _ = self.response.send(reply);
+    }
+}
+
+/// A request, or why a connection has ended.
+pub(super) type Received = Result<Request, String>;
+
+pub(super) struct Listeners {
+    pub(super) received: mpsc::Receiver<Received>,
+    _tasks: JoinSet<()>,
+}
+
+impl Listeners {
+    /// Takes each voter's id with a host and a port. `versions` are the node's own.
+    pub(super) fn bind(
+        ports: &[(i32, (String, u16))],
+        mut versions: ApiVersionsResponse,
+    ) -> io::Result<Self> {
+        versions.api_keys.retain_mut(|api| {
+            let highest = ApiKey::of_key(api.api_key).map_or(-1, |known| *known.versions().end());
+            api.max_version = api.max_version.min(highest);
+            api.min_version <= api.max_version
+        });
+        let ((requests, received), mut tasks) = (mpsc::channel(CONNECTIONS_MAX), JoinSet::new());
+        for (id, (host, port)) in ports {
+            let voter = Voter { id: *id, versions: versions.clone(), requests: requests.clone() };
+            tasks.spawn(voter.listen(TcpListener::bind(host, *port, 16)?));
+        }
+        Ok(Self { received, _tasks: tasks })
+    }
+}
+
+#[derive(Clone)]
+struct Voter {
+    id: i32,
+    versions: ApiVersionsResponse,
+    requests: mpsc::Sender<Received>,
+}
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+impl Voter {
+    async fn listen(self, mut listener: TcpListener) {
+        let mut connections = JoinSet::new();
+        loop {
+            while connections.len() >= CONNECTIONS_MAX {
+                connections.join_next().await;
+            }
+            let (stream, voter) = (listener.accept("controller").await.0, self.clone());
+            connections.spawn(async move {
+                // A node may close its connections at any time.
+                if let Some(error) = voter.serve(stream).await.err().filter(|it| !it.is::<io::Error>()) {
+                    _ = voter.requests.send(Err(error.to_string())).await;
+                }
+            });
+        }
+    }
+
+    /// Serves one request at a time, as Kafka does. One that is not for the quorum ends the connection.
+    async fn serve(&self, mut stream: TcpStream) -> Result<(), Failure> {
+        stream.set_nodelay(true)?;
+        loop {
+            let length = stream.read_u32().await?;
+            if length > FRAME_MAX {
+                return Err(format!("a frame of {length} bytes").into());
+            }
+            let mut frame = vec![0; length as usize];
+            stream.read_exact(&mut frame).await?;
+            let Some(response) = self.respond(frame.into()).await? else { return Ok(()) };
+            stream.write_all(&response.to_bytes()).await?;
+        }
+    }
+
+    async fn respond(&self, frame: Bytes) -> Result<Option<Frame>, Failure> {
+        let (header, bytes) = match ApiHeader::decode(frame) {
+            Err(ApiHeaderError::UnknownVersion { api: ApiKey::ApiVersions, correlation, .. }) => {
+                let refusal = ApiVersionsResponse {
+                    error_code: ErrorCode::UNSUPPORTED_VERSION.0,
+                    ..self.versions.clone()
+                };
+                return Ok(Some(Frame::response::<ApiVersionsRequest>(&refusal, 0, correlation)?));
+            }
+            decoded => decoded?,
+        };
+        Ok(Some(match header.api {
+            ApiKey::ApiVersions => framed::<ApiVersionsRequest>(&header, self.versions.clone())?,
+            ApiKey::UpdateRaftVoter => framed::<UpdateRaftVoterRequest>(&header, Default::default())?,
+            _ => {
+                let Some((epoch, body)) = decode(&header, bytes)? else { return Ok(None) };
+                let (response, reply) = oneshot::channel();
+                self.requests.send(Ok(Request { to: self.id, epoch, body: body.clone(), response })).await?;
+                let Ok(reply) = reply.await else { return Ok(None) };
+                encode(&header, &body, reply)?
+            }
+        }))
+    }
+}
+
+/// The epoch and the body of a request to the quorum.
+fn decode(header: &ApiHeader, bytes: Bytes) -> Result<Option<(i32, Body)>, Failure> {
+    macro_rules! partition {
+        ($request:ty) => {{
+            let topics = <$request>::decode(header.version, bytes)?.topics;
+            topics.into_iter().flat_map(|it| it.partitions).next().ok_or("a request without a partition")?
+        }};
+    }
+    Ok(Some(match header.api {
+        ApiKey::Vote => {
+            let it = partition!(VoteRequest);
+            (
+                it.replica_epoch,
+                Body::Vote { pre_vote: it.pre_vote, log: (it.last_offset_epoch, it.last_offset) },
+            )
+        }
+        ApiKey::BeginQuorumEpoch => (partition!(BeginQuorumEpochRequest).leader_epoch, Body::Begin),
+        ApiKey::EndQuorumEpoch => {
+            let it = partition!(EndQuorumEpochRequest);
+            let candidates = it.preferred_candidates.iter().map(|it| it.candidate_id);
+            (it.leader_epoch, Body::End { successors: candidates.chain(it.preferred_successors).collect() })
+        }
+        ApiKey::Fetch => {
+            let it = partition!(FetchRequest);
+            let log = (it.last_fetched_epoch, it.fetch_offset);
+            (it.current_leader_epoch, Body::Fetch { log, high_watermark: it.high_watermark })
+        }
+        ApiKey::FetchSnapshot => {
+            let it = partition!(FetchSnapshotRequest);
+            let snapshot = (it.snapshot_id.epoch, it.snapshot_id.end_offset);
+            (it.current_leader_epoch, Body::FetchSnapshot { snapshot, position: it.position })
+        }
+        _ => return Ok(None),
+    }))
+}
+
+fn encode(header: &ApiHeader, body: &Body, reply: Reply) -> Result<Frame, EncodeError> {
+    let (error_code, leader_epoch, leader_id) =
+        (reply.code, reply.epoch.unwrap_or(-1), reply.leader.unwrap_or(-1));
+    macro_rules! response {
+        ($response:ident in $api:ident $(, $field:ident: $value:expr)?) => {{
+            use $api::response::{PartitionData, TopicData};
+            let part = PartitionData { partition_index: 0, error_code, leader_id, leader_epoch, $($field: $value)? };
+            $response { topics: vec![TopicData { topic_name: METADATA_LOG, partitions: vec![part] }], ..Default::default() }
+        }};
+    }
+    match *body {
+        Body::Vote { .. } => {
+            framed::<VoteRequest>(header, response!(VoteResponse in vote, vote_granted: reply.is_granted))
+        }
+        Body::Begin => framed::<BeginQuorumEpochRequest>(
+            header,
+            response!(BeginQuorumEpochResponse in begin_quorum_epoch),
+        ),
+        Body::End { .. } => {
+            framed::<EndQuorumEpochRequest>(header, response!(EndQuorumEpochResponse in end_quorum_epoch))
+        }
+        Body::Fetch { .. } => {
+            let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+            let records = Some(reply.fetched.records.unwrap_or_default());
+            let partitions = vec![PartitionData { error_code, current_leader, records, ..reply.fetched }];
+            let responses =
+                vec![FetchableTopicResponse { topic: METADATA_LOG, topic_id: METADATA_TOPIC, partitions }];
+            framed::<FetchRequest>(header, FetchResponse { responses, ..Default::default() })
+        }
+        Body::FetchSnapshot { snapshot: (epoch, end_offset), position } => {
+            use fetch_snapshot::response::{LeaderIdAndEpoch, PartitionSnapshot, SnapshotId, TopicSnapshot};
+            let partitions = vec![PartitionSnapshot {
+                index: 0,
+                error_code,
+                snapshot_id: SnapshotId { end_offset, epoch },
+                size: SNAPSHOT_BYTES,
+                position,
+                unaligned_records: reply.fetched.records.unwrap_or_default(),
+                current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
+            }];
+            let topics = vec![TopicSnapshot { name: METADATA_LOG, partitions }];
+            framed::<FetchSnapshotRequest>(header, FetchSnapshotResponse { topics, ..Default::default() })
+        }
+    }
+}
+
+fn framed<R: ApiRequest>(header: &ApiHeader, response: R::Response) -> Result<Frame, EncodeError> {
+    Frame::response::<R>(&response, header.version, header.correlation)
+}
