@@ -106,6 +106,10 @@ impl<T> Recorder<T> {
         recorded.waiting.clear();
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.recorded).is_closed
+    }
+
     /// Counts the size of something that a server returned, and that an operation keeps.
     pub(super) fn count(&self, bytes: usize) {
         lock(&self.recorded).bytes += bytes;

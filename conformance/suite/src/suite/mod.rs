@@ -172,6 +172,7 @@ fn likely_seconds(scenario: &Scenario) -> usize {
         Step::Produce(produce) if produce.fate != ExpectedOutcome::Acknowledged => 6,
         Step::Campaign { .. } => 10,
         Step::Kill { .. } | Step::Pause { .. } | Step::Isolate { .. } | Step::Cut { .. } => 3,
+        Step::Crash { .. } | Step::Hold(_) => 3,
         Step::Stop { .. } | Step::Wipe { .. } | Step::Settle => 1,
         _ => 0,
     };

@@ -7,7 +7,7 @@ use highwater_conformance_history::kafka::{ListTopics, Metadata, Op};
 use highwater_conformance_history::operation::{Node, Operation, Outcome, Time};
 use highwater_wire::messages::{MetadataRequest, MetadataResponse};
 use highwater_wire::{ErrorCode, Uuid};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Shared;
 use super::admin::TEMPORARY;
@@ -23,6 +23,9 @@ pub(super) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 
 /// The interval between two Metadata requests to a node.
 const POLL: Duration = Duration::from_millis(100);
+
+/// Only the scripts create more topics. Listing them all is costly, and a script needs no more than one node's view.
+const FEW_TOPICS: usize = 100;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PartitionView {
@@ -42,7 +45,9 @@ pub(super) struct TopicView {
 struct NodeView {
     /// When the last request that has ended was sent.
     requested: Time,
-    /// Why that request failed. The rest is then from an earlier one.
+    /// Whether a later one is waiting for its response.
+    is_asked: bool,
+    /// Why the last one failed. The rest is then from an earlier one.
     failure: Option<Failure>,
     /// `None` for one that is no node of the cluster.
     brokers: Vec<Option<Node>>,
@@ -53,6 +58,10 @@ struct NodeView {
 #[derive(Debug, Default)]
 pub(super) struct View {
     nodes: BTreeMap<Node, NodeView>,
+    /// When [`refresh`] was last called.
+    wanted: Time,
+    /// When any node was last asked.
+    polled: Option<Instant>,
     /// The active controller, with its epoch if it has one.
     controller: Option<(Node, Option<i32>)>,
     /// The partitions that may have had no leader since [`super::hanging`] last looked at them.
@@ -60,16 +69,32 @@ pub(super) struct View {
 }
 
 impl View {
+    /// With many topics the nodes are asked in turn, unless someone waits for all of them. One that does not respond loses its turn.
+    fn takes_turn(&mut self, node: Node, interval: Duration) -> bool {
+        let Some(own) = self.nodes.get(&node) else { return true };
+        if own.topics.len() <= FEW_TOPICS || own.failure.is_some() || own.requested < self.wanted {
+            return true;
+        }
+        let is_first = self
+            .nodes
+            .values()
+            .all(|it| it.is_asked || it.failure.is_some() || it.requested >= own.requested);
+        let is_due = is_first && self.polled.is_none_or(|then| then.elapsed() >= interval);
+        self.polled = is_due.then(Instant::now).or(self.polled);
+        is_due
+    }
+
     /// An epoch that nobody saw counts as one without a leader.
-    fn note_leaderless(&mut self, topics: &BTreeMap<String, TopicView>) {
+    fn note_leaderless(&mut self, node: Node, topics: &BTreeMap<String, TopicView>) {
         for (name, topic) in topics {
+            let is_new = self.nodes.get(&node).and_then(|view| view.topics.get(name)) != Some(topic);
             for (index, now) in &topic.partitions {
                 let known = self
                     .nodes
                     .values()
                     .filter_map(|node| node.topics.get(name)?.partitions.get(index)?.epoch);
-                let has_gap =
-                    known.max().zip(now.epoch).is_some_and(|(old, new)| new.saturating_sub(old) > 1);
+                let has_gap = is_new
+                    && known.max().zip(now.epoch).is_some_and(|(old, new)| new.saturating_sub(old) > 1);
                 if now.leader.is_none() || has_gap {
                     self.leaderless.insert((name.clone(), *index));
                 }
@@ -254,6 +279,7 @@ pub(super) async fn health(shared: &Shared) -> Result<(), String> {
 /// Waits until a new request to each node has ended.
 pub(super) async fn refresh(shared: &Shared) {
     let (since, nodes) = (shared.context.recorder.now(), shared.context.nodes());
+    lock(&shared.view).wanted = since;
     while nodes
         .iter()
         .any(|node| lock(&shared.view).nodes.get(node).is_none_or(|view| view.requested < since))
@@ -265,24 +291,30 @@ pub(super) async fn refresh(shared: &Shared) {
 /// Keeps one node's view up to date, and records its changes.
 pub(super) async fn poll(mut client: Client, node: Node) {
     let shared = std::sync::Arc::clone(&client.shared);
+    let interval = POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown };
     loop {
+        while !lock(&shared.view).takes_turn(node, interval) {
+            sleep(POLL / 4).await;
+        }
+        lock(&shared.view).nodes.entry(node).and_modify(|view| view.is_asked = true);
         let requested = shared.context.recorder.now();
         let result = metadata(&mut client, node).await;
         client.report(node, "Metadata", &result);
         {
             let mut all = lock(&shared.view);
             let view = all.nodes.entry(node).or_default();
-            (view.requested, view.failure) = (requested, result.as_ref().err().cloned());
+            (view.requested, view.is_asked, view.failure) =
+                (requested, false, result.as_ref().err().cloned());
             if let Ok(response) = result {
                 let topics = topics(&client, &response);
                 record_changes(&client, node, requested, &view.topics, &topics);
-                all.note_leaderless(&topics);
+                all.note_leaderless(node, &topics);
                 let view = all.nodes.entry(node).or_default();
                 view.brokers = response.brokers.iter().map(|it| client.node_of(it.node_id)).collect();
                 view.topics = topics;
             }
         }
-        sleep(POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown }).await;
+        sleep(interval).await;
     }
 }
 
@@ -417,7 +449,7 @@ fn record_changes(
             op,
         });
     };
-    if before == after {
+    if recorder.is_closed() || before == after {
         return;
     }
     let counts = |topics: &BTreeMap<String, TopicView>| -> BTreeMap<String, i32> {
@@ -440,5 +472,37 @@ fn record_changes(
                 }));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each node was last asked at the time of its number.
+    fn view(topics: usize) -> View {
+        let topics = BTreeMap::from_iter((0..topics).map(|name| (name.to_string(), TopicView::default())));
+        let node = |node: u8| {
+            (node.into(), NodeView { requested: node.into(), topics: topics.clone(), ..NodeView::default() })
+        };
+        View { nodes: [1, 2, 3].map(node).into(), ..View::default() }
+    }
+
+    fn asked(mut view: View) -> Vec<Node> {
+        [3, 2, 1].into_iter().filter(|node| view.takes_turn(*node, Duration::MAX)).collect()
+    }
+
+    #[test]
+    fn nodes_with_many_topics_are_asked_in_turn_unless_someone_waits_for_all() {
+        assert_eq!(asked(view(FEW_TOPICS)), [3, 2, 1]);
+        assert_eq!(asked(view(FEW_TOPICS + 1)), [1]);
+        assert_eq!(asked(View { wanted: 4, ..view(FEW_TOPICS + 1) }), [3, 2, 1]);
+    }
+
+    #[test]
+    fn node_that_hangs_loses_its_turn() {
+        let mut view = view(FEW_TOPICS + 1);
+        view.nodes.entry(1).or_default().is_asked = true;
+        assert_eq!(asked(view), [2]);
     }
 }
