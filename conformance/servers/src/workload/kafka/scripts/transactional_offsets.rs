@@ -70,11 +70,14 @@ pub(super) async fn overlapping_offsets(s: &mut Script) -> Step {
     same("the last offsets that were written", group.offsets().await?, expected)
 }
 
-/// An offset does not expire while another is pending for its partition, and neither does a group that has only a pending one.
+/// An offset does not expire while another is pending for its partition, and neither does a group that has only a pending one, until it is aborted.
 pub(super) async fn pending_expiry(s: &mut Script) -> Step {
     let mut producer = Producer::newest(s).await?;
     s.create_group(2).await?;
-    let mut new = s.other("new");
+    let (mut aborted, mut new) = (s.other("aborted"), s.other("new"));
+    let request = TxnOffsetCommitRequest { group_id: aborted.name.clone(), ..producer.commit(s, 2) };
+    aborted.ok("a new group", request).await?;
+    producer.end(s, false).await?;
     let request = TxnOffsetCommitRequest { group_id: new.name.clone(), ..producer.commit(s, 2) };
     new.ok("a new group", request).await?;
     s.ok("an offset", producer.commit(s, 2)).await?;
@@ -87,6 +90,14 @@ pub(super) async fn pending_expiry(s: &mut Script) -> Step {
     same("an expired offset before a pending one", s.any_offset().await?, Some(3))?;
     s.await_stage(Stage::Rejoined).await?;
     new.await_stage(Stage::Rejoined).await?;
+    aborted.await_stage(Stage::Rejoined).await?;
+    aborted
+        .until(
+            "a group whose only offset was aborted",
+            aborted.describe_group(),
+            ErrorCode::GROUP_ID_NOT_FOUND,
+        )
+        .await?;
     producer.end(s, true).await?;
     s.await_state("CompleteCommit").await?;
     same("the offsets of a group that a transaction created", new.offsets().await?, vec![2])
