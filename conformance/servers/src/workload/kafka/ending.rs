@@ -20,8 +20,8 @@ use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, last_settings, members,
-    minority, opposite_defaults, peers, reassignments, reconfiguration, retention, scripts, settling,
-    strict_offsets, transactions, unregistration, voters,
+    minority, opposite_defaults, other_settings, peers, reassignments, reconfiguration, retention, scripts,
+    settling, strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload, early_end};
@@ -92,6 +92,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
 
 async fn last_faults(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     reconfiguration::run(kafka, nemesis).await?;
+    other_settings::run(kafka, nemesis).await?;
     last_settings::run(kafka, nemesis).await?;
     // A run has no time for both in one cluster.
     match kafka.shared.context.has_voter_changes {

@@ -17,6 +17,7 @@ mod lookups;
 mod members;
 mod minority;
 mod opposite_defaults;
+mod other_settings;
 mod peers;
 mod power_losses;
 mod producers;

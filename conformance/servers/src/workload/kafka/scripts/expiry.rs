@@ -38,9 +38,15 @@ fn aged(shared: &Shared) -> Step<&Aged> {
 
 impl Script {
     /// Leaves the script out unless the node has restarted with this setting.
-    async fn await_setting(&mut self, (key, value): (&str, &str)) -> Step {
+    async fn await_setting(&mut self, setting: (&str, &str)) -> Step {
         self.await_stage(Stage::Restarted).await?;
+        self.needs_value(setting).await
+    }
+
+    /// Leaves the script out unless the first broker describes this setting.
+    pub(super) async fn needs_value(&mut self, (key, value): (&str, &str)) -> Step {
         let request = describing(BROKER, &self.broker_ids()[0].to_string(), Some(&[key]));
+        self.node = self.client.node_of(self.broker_ids()[0]);
         let all = self.ok("a broker", request).await?.configs;
         match all.iter().any(|it| it.name == key && it.value.as_deref() == Some(value)) {
             true => Ok(()),

@@ -3,6 +3,7 @@
 mod adding_replicas;
 mod admin_requests;
 mod admin_results;
+mod broker_settings;
 mod bursts;
 mod cleaner_passes;
 mod cleanup;
@@ -93,6 +94,7 @@ use super::client::Failure;
 use crate::workload::nemesis::RECOVERY;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
+pub(super) use broker_settings::other_settings;
 pub(super) use cluster::BROKER;
 pub(super) use requests::Request;
 use script::Script;
@@ -263,6 +265,16 @@ pub(super) const LAST_SCRIPTS: Table<Script> = table! {
     GROUPS => expiry::{aged_offsets};
     TRANSACTIONS => expiry::{forgotten_producer};
     TRANSACTIONS => old_transactions::{old_timeout, old_successor, old_transactions, old_epochs};
+};
+
+/// These run while [`super::other_settings`] has changed the cluster.
+pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
+    RECORDS => broker_settings::{idle_connections};
+    CLEANUP => broker_settings::{early_producer_expiry};
+    TOPICS => broker_settings::{disabled_deletion, disabled_creation};
+    REPLICAS => broker_settings::{leader_rebalance};
+    GROUPS => broker_settings::{initial_delay, group_limits, sole_assignor, migration_policy};
+    TRANSACTIONS => broker_settings::{longest_transaction, disabled_verification};
 };
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

@@ -1,0 +1,63 @@
+//! Restarts a small cluster with the settings that would disturb all other clients, for the scripts about them.
+
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_suite::targets::Capability;
+
+use super::scripts::{BROKER, SETTING_SCRIPTS, TOPICS, other_settings};
+use super::topic_settings::describe;
+use super::{Kafka, RETENTION_MINUTES};
+use crate::workload::scripts::run_apart;
+use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
+
+pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    let context = &kafka.shared.context;
+    let completed = if nemesis.all().len() > 2 {
+        Err(Reason::needs("a cluster with one or two nodes"))
+    } else if !kafka.shared.support().is_current {
+        Err("it needs the APIs of Kafka 4.1".into())
+    } else if !context.settings.contains_key(RETENTION_MINUTES) {
+        Err(format!("the launch file does not pass {RETENTION_MINUTES} on").into())
+    } else if !nemesis.can(Capability::Processes) {
+        Err("nodes cannot be killed".into())
+    } else {
+        play(kafka, nemesis).await?
+    };
+    context.statuses.record_sequence("other-settings", completed.err());
+    Ok(())
+}
+
+async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+    kafka.await_health(nemesis).await?;
+    let (context, mut client, nodes) = (&kafka.shared.context, kafka.client("admin"), nemesis.all());
+    let id = context.ids[&nodes[0]].to_string();
+    let is_decided = async || match describe(&mut client, nodes[0], BROKER, &id).await {
+        Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
+        described => Ok(described),
+    };
+    let known = match nemesis.require(TOPICS, "a broker's settings", is_decided).await? {
+        Ok(known) => known,
+        Err(lack) => return Ok(Err(lack.to_string().into())),
+    };
+    // A broker may refuse to start with a key that it does not know.
+    let with_former =
+        |(key, value)| Some(((key, value), (key, known.iter().find(|it| it.name == key)?.value.as_deref()?)));
+    let (settings, former): (Vec<(&str, &str)>, Vec<_>) =
+        other_settings(nodes.len()).into_iter().filter_map(with_former).unzip();
+    restart_with(kafka, nemesis, &settings).await?;
+    run_apart(SETTING_SCRIPTS, kafka, nemesis).await?;
+    restart_with(kafka, nemesis, &former).await.map(Ok)
+}
+
+async fn restart_with(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    settings: &[(&str, &str)],
+) -> Result<(), Stop> {
+    kafka.shared.context.later_settings.set(settings);
+    for node in nemesis.all() {
+        nemesis.stop(node).await?;
+        nemesis.repair()?;
+        kafka.await_health(nemesis).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,228 @@
+//! Scripts for brokers that have restarted with [other settings](crate::workload::kafka::other_settings). None of them is a default.
+
+use std::time::Duration;
+
+use highwater_core::batch::BatchBuilder;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, MetadataRequest};
+use tokio::time::Instant;
+
+use super::connections::interrupted;
+use super::consumer_groups::Consumer;
+use super::groups::Member;
+use super::records::batch_from;
+use super::script::{HOUR_MS, LONG_MS, Script};
+use super::transactions::Producer;
+use crate::client::now;
+use crate::features::api_versions;
+use crate::workload::kafka::consumer_members::LEAVE;
+use crate::workload::kafka::settings::AUTO_CREATION;
+use crate::workload::scripts::{End, Step, eventually, same, sleep_ms};
+
+type Setting = (&'static str, &'static str);
+
+const INITIAL_DELAY: Setting = ("group.initial.rebalance.delay.ms", "700");
+const LONGEST_SESSION: Setting = ("group.max.session.timeout.ms", "870000");
+const LONGEST_METADATA: Setting = ("offset.metadata.max.bytes", "100");
+const ASSIGNOR: Setting = ("group.consumer.assignors", "range");
+const LONGEST_TRANSACTION: Setting = ("transaction.max.timeout.ms", "860000");
+const NO_VERIFICATION: Setting = ("transaction.partition.verification.enable", "false");
+const PRODUCER_EXPIRY: Setting = ("producer.id.expiration.ms", "7200000");
+const NO_DELETION: Setting = ("delete.topic.enable", "false");
+const NO_CREATION: Setting = (AUTO_CREATION, "false");
+const IDLE: Setting = ("connections.max.idle.ms", "4000");
+const REBALANCE: Setting = ("auto.leader.rebalance.enable", "true");
+const REBALANCE_INTERVAL: Setting = ("leader.imbalance.check.interval.seconds", "2");
+
+/// A server's timers may be coarser than the suite's clock.
+const EARLY: Duration = Duration::from_millis(100);
+
+/// A run has a cluster of each size.
+fn policy(nodes: usize) -> Setting {
+    ("group.consumer.migration.policy", if nodes == 1 { "downgrade" } else { "upgrade" })
+}
+
+pub(in crate::workload::kafka) fn other_settings(nodes: usize) -> Vec<Setting> {
+    let of_groups = [INITIAL_DELAY, LONGEST_SESSION, LONGEST_METADATA, ASSIGNOR, policy(nodes)];
+    let of_producers = [LONGEST_TRANSACTION, NO_VERIFICATION, PRODUCER_EXPIRY];
+    [&of_groups[..], &of_producers, &[NO_DELETION, NO_CREATION, IDLE, REBALANCE, REBALANCE_INTERVAL]].concat()
+}
+
+fn number((_, value): Setting) -> i32 {
+    value.parse().expect("a number")
+}
+
+/// A slow machine only makes a wait longer.
+fn has_taken(step: &str, began: Instant, least_ms: i32) -> Step {
+    let passed = began.elapsed();
+    match passed + EARLY >= Duration::from_millis(least_ms.unsigned_abs().into()) {
+        true => Ok(()),
+        false => Err(End::Wrong {
+            step: step.to_owned(),
+            found: format!("{} ms, instead of at least {least_ms}", passed.as_millis()),
+        }),
+    }
+}
+
+/// An empty group waits for more members, and once more if one comes. A group with members does not (KIP-134).
+pub(super) async fn initial_delay(s: &mut Script) -> Step {
+    s.needs_value(INITIAL_DELAY).await?;
+    s.attempt.rely_on_leader();
+    s.create_group(1).await?;
+    let (delay, mut alone, began) = (number(INITIAL_DELAY), Member::new(s, None), Instant::now());
+    alone.join_alone(s).await?;
+    has_taken("the first member's join", began, delay)?;
+    let mut rejoins_at_once = async |s: &mut Script| {
+        let began = Instant::now();
+        alone.join_alone(s).await.map(|()| began.elapsed().as_millis() < delay.unsigned_abs().into())
+    };
+    eventually!(s, "whether a later rebalance is quicker than the first", rejoins_at_once(s).await?, true);
+
+    let mut one = s.other_group("pair").await?;
+    let mut other = one.fork();
+    let [mut first, mut second] = [(); 2].map(|()| Member::new(&one, None));
+    // If one misses the other on a slow machine, this ends its wait.
+    (first.join.rebalance_timeout_ms, second.join.rebalance_timeout_ms) = (5 * delay, 5 * delay);
+    let began = Instant::now();
+    tokio::try_join!(first.join(&mut one), second.join(&mut other))?;
+    has_taken("the join of two members", began, 2 * delay)
+}
+
+pub(super) async fn group_limits(s: &mut Script) -> Step {
+    s.needs_value(LONGEST_SESSION).await?;
+    s.needs_value(LONGEST_METADATA).await?;
+    s.create_group(1).await?;
+    let metadata = "m".repeat(number(LONGEST_METADATA) as usize);
+    s.ok("the longest metadata", s.commit(1, &metadata)).await?;
+    s.gets("longer metadata", s.commit(2, &(metadata + "m")), ErrorCode::OFFSET_METADATA_TOO_LARGE).await?;
+    let join = Member::new(s, None).join;
+    let with = |more| JoinGroupRequest { session_timeout_ms: number(LONGEST_SESSION) + more, ..join.clone() };
+    s.gets("a longer session", with(1), ErrorCode::INVALID_SESSION_TIMEOUT).await?;
+    s.gets("the longest session", with(0), ErrorCode::MEMBER_ID_REQUIRED).await.map(drop)
+}
+
+pub(super) async fn sole_assignor(s: &mut Script) -> Step {
+    s.needs_value(ASSIGNOR).await?;
+    s.create_consumer_group(2).await?;
+    let mut member = Consumer::new(s, "a");
+    let other =
+        ConsumerGroupHeartbeatRequest { server_assignor: Some("uniform".into()), ..member.join.clone() };
+    s.gets("an assignor that is not listed", other, ErrorCode::UNSUPPORTED_ASSIGNOR).await?;
+    s.settle(&mut [&mut member], &[2]).await?;
+    same("the default assignor", &*s.describe_consumers().await?.assignor_name, ASSIGNOR.1)
+}
+
+/// A group with members changes its protocol only in the direction that the policy names.
+pub(super) async fn migration_policy(s: &mut Script) -> Step {
+    let policy = policy(s.client.nodes().len());
+    s.needs_value(policy).await?;
+    s.attempt.rely_on_leader();
+    s.create_consumer_group(2).await?;
+    let (mut classic, mut new) = (Member::new(s, None), Consumer::new(s, "new"));
+    classic.join_alone(s).await?;
+    if policy.1 == "downgrade" {
+        s.gets("an upgrade", new.full(), ErrorCode::GROUP_ID_NOT_FOUND).await?;
+        s.ok("a member after a refused upgrade", classic.heartbeat()).await?;
+        s.ok("the last member", classic.leave()).await?;
+        return s.settle(&mut [&mut new], &[2]).await;
+    }
+    new.beat(s).await?;
+    s.ok("leaving", new.bare(LEAVE)).await?;
+    same("the members of a group that may not downgrade", s.describe_consumers().await?.members.len(), 1)
+}
+
+pub(super) async fn longest_transaction(s: &mut Script) -> Step {
+    s.needs_transactions()?;
+    s.needs_value(LONGEST_TRANSACTION).await?;
+    let longest = number(LONGEST_TRANSACTION);
+    s.gets("a longer timeout", s.init(longest + 1, (-1, -1)), ErrorCode::INVALID_TRANSACTION_TIMEOUT).await?;
+    s.ok("the longest timeout", s.init(longest, (-1, -1))).await.map(drop)
+}
+
+pub(super) async fn disabled_verification(s: &mut Script) -> Step {
+    s.needs_value(NO_VERIFICATION).await?;
+    s.create_partitions(1).await?;
+    let mut producer = Producer::new(s, false, LONG_MS).await?;
+    producer.produce(s, "a partition that is not in the transaction", "early", ErrorCode::NONE).await?;
+    same("the keys before the commit", s.keys(true).await?.as_str(), "")?;
+    s.ok("a partition", producer.add(s)).await?;
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    same("the keys after the commit", s.keys(true).await?.as_str(), "early")
+}
+
+pub(super) async fn early_producer_expiry(s: &mut Script) -> Step {
+    s.needs_value(PRODUCER_EXPIRY).await?;
+    s.create_partitions(1).await?;
+    let (young, old) = (s.producer_id().await?, s.producer_id().await?);
+    let limit = now() - i64::from(number(PRODUCER_EXPIRY));
+    for (id, time) in [(young, limit + HOUR_MS / 2), (old, limit - HOUR_MS / 2)] {
+        s.ok("an old batch", s.produce(batch_from(BatchBuilder::default().producer(id, 0, 0), "k", &[time])))
+            .await?;
+    }
+    eventually!(s, "whether an expired producer is known", s.producer_state(old).await?.is_some(), false);
+    same("whether a younger producer is known", s.producer_state(young).await?.is_some(), true)
+}
+
+/// Clients know TOPIC_DELETION_DISABLED from version 3.
+pub(super) async fn disabled_deletion(s: &mut Script) -> Step {
+    s.needs_value(NO_DELETION).await?;
+    s.create_partitions(1).await?;
+    for node in s.client.nodes() {
+        for (version, code) in [(2, ErrorCode::INVALID_REQUEST), (3, ErrorCode::TOPIC_DELETION_DISABLED)] {
+            (s.node, s.version) = (Some(node), Some(version));
+            s.gets(&format!("a topic in version {version}"), s.delete_topic(), code).await?;
+        }
+    }
+    s.append(s.produce_one("k"), 0).await
+}
+
+pub(super) async fn disabled_creation(s: &mut Script) -> Step {
+    s.needs_value(NO_CREATION).await?;
+    let request = MetadataRequest { allow_auto_topic_creation: true, ..s.metadata() };
+    for _ in 0..2 {
+        s.gets("an unknown topic", request.clone(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+        sleep_ms(500).await;
+    }
+    Ok(())
+}
+
+/// A silent connection is closed, and an older one that is in use is not.
+pub(super) async fn idle_connections(s: &mut Script) -> Step {
+    s.needs_value(IDLE).await?;
+    let (node, mut fork, limit) = (s.client.any_node(), s.fork(), number(IDLE));
+    s.disconnect();
+    let (busy, began) = (s.client.connect(node).await.map_err(|it| interrupted(s, it))?, Instant::now());
+    let silent = fork.client.connect(node).await.map_err(|it| interrupted(s, it))?;
+    let mut used = began;
+    loop {
+        let (is_closed, sent) = (silent.is_closed(), Instant::now());
+        if let Err(error) = busy.ask(&api_versions()).await {
+            has_taken("the silence before a connection in use was closed", used, limit)?;
+            s.attempt.disturb();
+            return Err(interrupted(s, error));
+        }
+        if is_closed {
+            return has_taken("the life of a silent connection", began, limit);
+        }
+        used = sent;
+        s.attempt.note_wait("a silent connection to be closed".to_owned())?;
+        sleep_ms(200).await;
+    }
+}
+
+/// The controller elects the preferred leader by itself, once in each interval.
+pub(super) async fn leader_rebalance(s: &mut Script) -> Step {
+    let &[first, second] = &s.client.nodes()[..] else { return Err(End::NotDrawn("two nodes")) };
+    s.needs_value(REBALANCE).await?;
+    s.needs_value(REBALANCE_INTERVAL).await?;
+    s.create_replicas(&[first, second], &[]).await?;
+    let began = Instant::now();
+    for replicas in [[second, first], [first, second], [second, first]] {
+        let ids = replicas.map(|node| s.id_of(node));
+        s.ok("another order", s.reassign(Some(&ids))).await?;
+        let leader = |s: &Script| s.partition.leader(&s.client).map(|it| it.0);
+        eventually!(s, "the leader after a rebalance", leader(s), Some(replicas[0]));
+    }
+    has_taken("the time for three rebalances", began, 2000 * number(REBALANCE_INTERVAL))
+}
