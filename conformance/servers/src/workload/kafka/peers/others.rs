@@ -165,7 +165,10 @@ impl Others {
     /// The node's epoch and leader, a moment from now.
     pub(super) async fn state(&mut self) -> Attempt<Reply> {
         sleep(QUIET).await;
-        self.ask(self.cluster.fenced_fetch()).await
+        match self.ask(self.cluster.fenced_fetch()).await? {
+            reply if reply.epoch >= Some(0) => Ok(reply),
+            reply => Err(Miss::Late(format!("it names no epoch, and responds with {reply}"))),
+        }
     }
 
     /// Waits until the node knows their epoch and leader. It gets no further response that could tell it.
