@@ -85,10 +85,10 @@ pub(crate) struct Layout {
 
 /// Settings, under Kafka's or ZooKeeper's names, that nodes also get from their next start on. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LaterSettings(Arc<Mutex<BTreeMap<String, String>>>);
+pub(crate) struct LaterSettings(Arc<Mutex<Vec<BTreeMap<String, String>>>>);
 
 impl LaterSettings {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+    fn all(&self) -> MutexGuard<'_, Vec<BTreeMap<String, String>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -96,18 +96,16 @@ impl LaterSettings {
         !self.all().is_empty()
     }
 
-    /// Adds these, or replaces their values.
+    /// Adds these, or replaces their values. The nodes get them only if the launch file passes all of them on.
     pub(crate) fn set(&self, all: &[(&str, &str)]) {
-        self.all().extend(all.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
+        self.all().push(all.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect());
     }
 }
 
 impl Layout {
-    /// Takes the later settings, if the launch file passes all of them on.
     pub(crate) fn add_later_settings(&mut self, launch: &Launch) {
-        let later = self.later_settings.is_set().then(|| self.later_settings.all().clone());
-        let admitted = later.and_then(|all| launch.admit(self.nodes().count(), all).ok());
-        self.settings.extend(admitted.unwrap_or_default());
+        let (later, nodes) = (self.later_settings.all().clone(), self.nodes().count());
+        self.settings.extend(later.into_iter().filter_map(|all| launch.admit(nodes, all).ok()).flatten());
     }
 
     /// The nodes' numbers and sites.

@@ -53,7 +53,7 @@ async fn restart_with(
     nemesis: &mut Nemesis<'_, Op>,
     settings: &[(&str, &str)],
 ) -> Result<(), Stop> {
-    kafka.shared.context.later_settings.set(settings);
+    settings.chunks(1).for_each(|one| kafka.shared.context.later_settings.set(one));
     for node in nemesis.all() {
         nemesis.stop(node).await?;
         nemesis.repair()?;
