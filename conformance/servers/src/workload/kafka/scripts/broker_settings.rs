@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, MetadataRequest};
+use highwater_wire::messages::{
+    ConsumerGroupHeartbeatRequest, FetchRequest, JoinGroupRequest, MetadataRequest,
+};
 use tokio::time::Instant;
 
 use super::connections::interrupted;
@@ -16,7 +18,7 @@ use super::transactions::Producer;
 use crate::client::now;
 use crate::features::api_versions;
 use crate::workload::kafka::consumer_members::LEAVE;
-use crate::workload::kafka::settings::AUTO_CREATION;
+use crate::workload::kafka::settings::{AUTO_CREATION, SESSION_SLOTS};
 use crate::workload::scripts::{End, Step, eventually, same, sleep_ms};
 
 type Setting = (&'static str, &'static str);
@@ -30,6 +32,7 @@ const NO_VERIFICATION: Setting = ("transaction.partition.verification.enable", "
 const PRODUCER_EXPIRY: Setting = ("producer.id.expiration.ms", "7200000");
 const NO_DELETION: Setting = ("delete.topic.enable", "false");
 const NO_CREATION: Setting = (AUTO_CREATION, "false");
+const SLOTS: Setting = (SESSION_SLOTS, "80");
 const IDLE: Setting = ("connections.max.idle.ms", "4000");
 const REBALANCE: Setting = ("auto.leader.rebalance.enable", "true");
 const REBALANCE_INTERVAL: Setting = ("leader.imbalance.check.interval.seconds", "2");
@@ -45,7 +48,8 @@ fn policy(nodes: usize) -> Setting {
 pub(in crate::workload::kafka) fn other_settings(nodes: usize) -> Vec<Setting> {
     let of_groups = [INITIAL_DELAY, LONGEST_SESSION, LONGEST_METADATA, ASSIGNOR, policy(nodes)];
     let of_producers = [LONGEST_TRANSACTION, NO_VERIFICATION, PRODUCER_EXPIRY];
-    [&of_groups[..], &of_producers, &[NO_DELETION, NO_CREATION, IDLE, REBALANCE, REBALANCE_INTERVAL]].concat()
+    [&of_groups[..], &of_producers, &[NO_DELETION, NO_CREATION, SLOTS, IDLE, REBALANCE, REBALANCE_INTERVAL]]
+        .concat()
 }
 
 fn number((_, value): Setting) -> i32 {
@@ -183,6 +187,23 @@ pub(super) async fn disabled_creation(s: &mut Script) -> Step {
     for _ in 0..2 {
         s.gets("an unknown topic", request.clone(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
         sleep_ms(500).await;
+    }
+    Ok(())
+}
+
+/// Elsewhere a broker may decline a fetch session. Here its cache is nearly empty, and a session that is closed frees its slot.
+pub(super) async fn session_slots(s: &mut Script) -> Step {
+    s.needs_value(SLOTS).await?;
+    s.create_partitions(1).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    // Epoch 0 replaces a session, and -1 only closes it.
+    for closing in [0, -1] {
+        let mut session_id = 0;
+        for session_epoch in [0, closing].repeat(number(SLOTS) as usize + 1) {
+            let request = FetchRequest { session_id, session_epoch, ..s.fetch(0) };
+            session_id = s.ok("a full fetch", request).await?.session_id;
+            same("whether a full fetch gets a session", session_id != 0, session_epoch == 0)?;
+        }
     }
     Ok(())
 }
