@@ -5,10 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use highwater_conformance_servers::{Product, Started, StartedEnsemble};
-use highwater_conformance_suite::play::SLOW;
 use highwater_conformance_suite::report::terminal;
-use highwater_conformance_suite::results::{CaseReport, Outcome, Report, Verdict};
-use highwater_conformance_suite::scenario::{RequirementLevel, ScenarioKind};
+use highwater_conformance_suite::results::{CaseReport, Outcome};
+use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite::{self, Observer, Options, Target};
 use highwater_conformance_suite::targets::{Builder, Fault};
@@ -31,12 +30,6 @@ impl Observer for Printer {
     fn note(&self, text: &str) {
         println!("{text}");
     }
-}
-
-/// A product may fail such a case on any machine. On a slow one, that same failure is reported as inconclusive.
-fn varies_on_slow_machine(case: &CaseReport) -> bool {
-    (case.demand, case.verdict) == (RequirementLevel::Varies, Verdict::Inconclusive)
-        && case.because.as_ref().is_some_and(|why| why.starts_with(SLOW))
 }
 
 /// Plays the cases about the product's clusters or ensembles: all, a [`sample`], or those that `HIGHWATER_CASES` names. Fails if links cannot
@@ -71,7 +64,6 @@ pub(crate) fn hold(product: &Product, expected_failures: &str, within: Duration)
     let report = suite::run(&target, &items, &Options { expected, ..Options::default() }, &Printer);
     let (report, took) = (report.unwrap_or_else(|error| panic!("{error}")), began.elapsed());
     println!("{}in {} s", terminal::render(&report), took.as_secs());
-    let judged = report.cases.into_iter().filter(|case| !varies_on_slow_machine(case)).collect();
-    assert_eq!(Report::of(&report.target, None, report.seed, false, judged).outcome, Outcome::Holds);
+    assert_eq!(report.outcome, Outcome::Holds);
     assert!(took < within, "found {took:?}, expected at most {within:?}");
 }

@@ -40,7 +40,7 @@ pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnO
                     let run = wanted.then(|| {
                         let mut attempt = || play(domain, target, &job, &mut builder, options.seed);
                         match timing::is_real_time(target, can, &job.head) {
-                            true => timing::confirmed(false, attempt, |run| &mut run.verdict).0,
+                            true => timing::confirmed(Default::default(), attempt, |run| &mut run.verdict).0,
                             false => attempt(),
                         }
                     });

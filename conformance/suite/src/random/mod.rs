@@ -270,7 +270,7 @@ impl Shared<'_> {
             let mut play = |head: &Scenario| {
                 let mut attempt = || tree.current().play(head, builder.as_mut(), self.plan.seed);
                 match timing::is_real_time(self.target, &self.can, head) {
-                    true => timing::confirmed(false, attempt, |run| &mut run.played.verdict).0,
+                    true => timing::confirmed(Default::default(), attempt, |run| &mut run.played.verdict).0,
                     false => attempt(),
                 }
             };

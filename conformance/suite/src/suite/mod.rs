@@ -322,9 +322,11 @@ impl Shared<'_> {
         // A system that is known to be wrong would take twice as long for little.
         let is_settled = self.waits.has_been_in_vain()
             || self.violated.load(Ordering::Relaxed) && self.target.threads(self.options.threads) == 1;
-        let doubts = is_built_in && scenario.about() != ScenarioKind::Quorum && !is_settled;
-        let (played, earlier) = timing::confirmed(doubts, attempt, |played| &mut played.verdict);
-        (played, earlier.map(|failure| format!("passed at the second attempt; the first ended at {failure}")))
+        let leniency = timing::Leniency {
+            doubts_expectations: is_built_in && scenario.about() != ScenarioKind::Quorum && !is_settled,
+            varies: scenario.demand == RequirementLevel::Varies,
+        };
+        timing::confirmed(leniency, attempt, |played| &mut played.verdict)
     }
 }
 

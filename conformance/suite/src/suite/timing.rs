@@ -9,7 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use super::Target;
-use crate::checks::relies_on_clocks;
+use crate::checks::{is_data_loss, relies_on_clocks};
 use crate::play::{Failure, SLOW, Verdict, live};
 use crate::scenario::{Scenario, ScenarioKind};
 use crate::targets::Capability;
@@ -28,22 +28,30 @@ pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario
         && (scenario.about() != ScenarioKind::Quorum || scenario.is_live() && !live::is_simulated(can))
 }
 
-/// Plays once, and again if the failure may be due to timing. `doubts_expectations` asks for that even on a
-/// calm machine. If the second attempt passes, also returns the first one's failure.
+/// How a scenario's failures are treated.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Leniency {
+    /// An unmet expectation gets a second attempt even on a calm machine.
+    pub(crate) doubts_expectations: bool,
+    /// A correct system may fail it, unless it loses data. Such a failure needs no excuse.
+    pub(crate) varies: bool,
+}
+
+/// Plays once, and again if the failure may be due to timing. Also returns a note if the verdict leaves something out.
 pub(crate) fn confirmed<T>(
-    doubts_expectations: bool,
+    leniency: Leniency,
     attempt: impl FnMut() -> T,
     verdict: fn(&mut T) -> &mut Verdict,
-) -> (T, Option<Failure>) {
-    confirmed_under(overload, doubts_expectations, attempt, verdict)
+) -> (T, Option<String>) {
+    confirmed_under(overload, leniency, attempt, verdict)
 }
 
 fn confirmed_under<T>(
     mut overload: impl FnMut() -> Option<String>,
-    doubts_expectations: bool,
+    Leniency { doubts_expectations, varies }: Leniency,
     mut attempt: impl FnMut() -> T,
     verdict: fn(&mut T) -> &mut Verdict,
-) -> (T, Option<Failure>) {
+) -> (T, Option<String>) {
     let (mut first, stall) = watched(&mut attempt);
     let Some(failure) = verdict(&mut first).failure().filter(|it| depends_on_timing(it)).cloned() else {
         return (first, None);
@@ -55,8 +63,17 @@ fn confirmed_under<T>(
         return (first, None);
     }
     let (mut second, stall) = watched(&mut attempt);
+    let is_allowed = |failure: &Failure| varies && !failure.invariant.as_deref().is_some_and(is_data_loss);
     let excused = match verdict(&mut second) {
-        Verdict::Pass if is_expectation => return (second, Some(failure)),
+        Verdict::Pass if is_expectation => {
+            return (second, Some(format!("passed at the second attempt; the first ended at {failure}")));
+        }
+        Verdict::Fail(again) if is_allowed(&failure) && is_allowed(again) => {
+            return (
+                second,
+                stall.or(load).map(|slowness| format!("it failed twice, on a slow machine: {slowness}")),
+            );
+        }
         // The clause may be broken only now and then.
         Verdict::Pass => {
             slowness.map(|slowness| format!("{failure}, once and not again; {SLOW}: {slowness}"))
@@ -129,10 +146,15 @@ mod tests {
 
     /// The verdict after these attempts, all of which must be made.
     fn after(is_overloaded: bool, attempts: &[&Verdict]) -> Verdict {
+        after_with(false, is_overloaded, attempts)
+    }
+
+    fn after_with(varies: bool, is_overloaded: bool, attempts: &[&Verdict]) -> Verdict {
+        let leniency = Leniency { doubts_expectations: true, varies };
         let mut attempts = attempts.iter().copied().cloned();
         let overload = || is_overloaded.then(|| "overloaded".to_owned());
         let attempt = || attempts.next().expect("no further attempt");
-        let (verdict, _) = confirmed_under(overload, true, attempt, |verdict| verdict);
+        let (verdict, _) = confirmed_under(overload, leniency, attempt, |verdict| verdict);
         assert_eq!(attempts.next(), None);
         verdict
     }
@@ -150,6 +172,16 @@ mod tests {
         assert_eq!(after(false, &[&unmet, &unmet]), unmet);
         assert_eq!(after(false, &[&unmet, &Verdict::Pass]), Verdict::Pass);
         assert!(after(true, &[&unmet, &unmet]).was_too_slow());
+    }
+
+    #[test]
+    fn case_that_varies_gets_its_verdict_on_a_slow_machine_unless_data_may_be_lost() {
+        let unmet = failing("t leader n2, within 60 s", None);
+        let lost = failing("all that was acknowledged, within 60 s", Some("isr/safety/4"));
+        assert_eq!(after_with(true, true, &[&unmet, &unmet]), unmet);
+        for attempts in [[&lost, &lost], [&lost, &unmet], [&unmet, &lost]] {
+            assert!(after_with(true, true, &attempts).was_too_slow());
+        }
     }
 
     #[test]
