@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::support::{command, contains, fed};
+use crate::support::{command, contains, ends, fed, scratch, utf8};
 
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 
@@ -198,4 +198,24 @@ fn a_configuration_that_makes_no_sense_is_refused_with_all_that_is_wrong() {
     let (_, err, exit) = outcome_of(&output);
     assert_eq!(exit, Some(2));
     contains(&err, &["tickTime: found \"soon\"", "dataDir: found nothing", "clientPort: found nothing"]);
+}
+
+#[test]
+fn candidate_that_resigns_during_its_create_blocks_no_other() {
+    let scenario = scratch("home").join("resignation.scenario");
+    let text = "\
+title: A candidate resigns before it hears of its offer
+ensemble: n1
+
+hold create-answer c1; hold create-answer c1
+offer c1
+deliver create-answer c1     # for the parent of all offers
+expect held create-answer c1
+resign c1
+deliver create-answer c1
+offer c2
+expect c2 leads
+";
+    std::fs::write(&scenario, text).expect("a scenario");
+    contains(&ends(0, &["replay", utf8(&scenario), "--target", "coordination-tcp"]), &["1 pass"]);
 }

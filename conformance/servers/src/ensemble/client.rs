@@ -194,7 +194,7 @@ impl Actor {
             };
             let offer = tokio::select! {
                 offer = made => offer,
-                () = resignation(&mut resigned) => return,
+                () = resignation(&mut resigned) => None,
             };
             let Some(mut offer) = offer else {
                 tokio::time::sleep(PAUSE).await;
@@ -212,6 +212,8 @@ impl Actor {
                 }
             }
         }
+        // Its create may still succeed. In a live session that offer would block all other candidates.
+        self.session.lock().await.take();
     }
 
     /// Leads whenever it can, until the offer ends.
