@@ -23,6 +23,7 @@ mod round;
 mod rounds;
 mod schedule;
 mod scripts;
+mod sequences;
 mod servers;
 mod status;
 mod throttle;

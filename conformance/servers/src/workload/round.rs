@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -17,6 +16,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 use super::left_out::LeftOut;
+use super::sequences::Turns;
 use super::servers::Servers;
 use super::{
     Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
@@ -53,8 +53,7 @@ pub(super) struct Round<'a> {
     pub(super) time: Duration,
     /// See [`Context::slowdown`].
     pub(super) slowdown: u32,
-    /// See [`schedule::run`].
-    pub(super) turns: Option<&'a AtomicUsize>,
+    pub(super) turns: Option<&'a Turns>,
 }
 
 /// What happened.

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Protocol;
@@ -16,6 +16,7 @@ use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadRe
 use super::left_out::LeftOut;
 use super::recorder::lock;
 use super::round::{self, Played, Round};
+use super::sequences::Turns;
 use super::{Clusters, Workload, scripts};
 use crate::nodes::Logs;
 
@@ -80,7 +81,7 @@ pub(super) fn run<W: Workload>(
         false => LONG_ROUND,
     };
     let in_turn = time.div_duration_f64(longest).ceil().max(1.0);
-    let turns = AtomicUsize::new(fastrand::Rng::with_seed(request.seed).usize(..1000));
+    let turns = Turns::new(request.seed);
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,

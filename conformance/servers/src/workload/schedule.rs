@@ -1,14 +1,14 @@
-//! Draws sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
+//! Plays sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
-use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
+use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Pauses, Processes};
 use tokio::time::Instant;
 
+use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
     Workload, early_end,
@@ -29,9 +29,6 @@ const IN_FLIGHT: Duration = Duration::from_millis(300);
 /// A third of the faults aim at the node with this role, if any has it.
 pub(super) const MAIN_ROLE: &str = "controller";
 
-const MESSAGES: &str = "messages";
-const UNHEARD_FOLLOWER: &str = "unheard-follower";
-
 /// The ways to take a node away.
 const ANY: &[Capability] = &[Processes, Pauses, Links];
 
@@ -47,70 +44,6 @@ pub(super) enum Cause {
     Transactions,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sequence {
-    /// A node comes back before anyone misses it.
-    QuickRestart,
-    /// The leader is away until another is elected.
-    Failover,
-    /// A node of a healthy cluster is away until the others serve its clients.
-    LostNode,
-    /// The leader is cut off, and its clients are not.
-    DeposedLeader,
-    /// The controller is cut off, and returns with its uncommitted records when no quorum is left without it.
-    NeededController,
-    /// The leader dies with writes that it has not replicated.
-    UnreplicatedTail,
-    /// Each new leader is lost as soon as it is elected, and the one before it returns.
-    RepeatedFailover,
-    /// A follower falls behind, and the leader is lost as it returns.
-    LaggingFollower,
-    /// A follower misses the last writes, and the leader is lost before anyone notices.
-    SilentFollower,
-    /// A follower runs and does not replicate, until its leaders go on without it.
-    UnheardFollower,
-    /// The followers go first and the leader last, and they return in the same order.
-    LastReplica,
-    /// All nodes die at once.
-    Outage,
-    /// A node, or each of them, dies in the middle of a write to each log.
-    TornWrite,
-    /// Random links are cut.
-    Partition,
-    /// The leader is cut off with as many nodes as are no quorum, and one of those may restart.
-    Minority,
-    /// A node stops cleanly.
-    CleanRestart,
-    /// A node of a healthy cluster loses its disk.
-    LostDisk,
-    /// Single messages are held, lost or repeated, and a node may fail at that moment.
-    Messages,
-    /// See [`Workload::play_own_sequence`].
-    Own(&'static str),
-}
-
-/// Each sequence, the fewest nodes and the capabilities that it needs, and its weight.
-const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
-    (Sequence::QuickRestart, 1, &[Processes], 1),
-    (Sequence::Failover, 1, &[], 1),
-    (Sequence::LostNode, 3, &[Processes], 2),
-    (Sequence::DeposedLeader, 2, &[Links], 3),
-    (Sequence::NeededController, 3, &[Processes, Links], 2),
-    (Sequence::UnreplicatedTail, 2, &[Processes], 2),
-    (Sequence::RepeatedFailover, 3, &[], 2),
-    (Sequence::LaggingFollower, 2, &[], 2),
-    (Sequence::SilentFollower, 2, &[], 1),
-    (Sequence::UnheardFollower, 3, &[Links], 2),
-    (Sequence::LastReplica, 2, &[Processes], 1),
-    (Sequence::Outage, 1, &[Processes], 1),
-    (Sequence::TornWrite, 1, &[Processes], 1),
-    (Sequence::Partition, 2, &[Links], 2),
-    (Sequence::Minority, 4, &[Links], 1),
-    (Sequence::CleanRestart, 1, &[GracefulStop], 1),
-    (Sequence::LostDisk, 3, &[LostDisks], 1),
-    (Sequence::Messages, 2, &[Links], 7),
-];
-
 /// Puts these nodes into one of a workload's rules for messages.
 pub(super) fn rule_for(rule: &str, leader: Node, follower: Node) -> String {
     rule.replace("LEADER_NODE", &format!("n{leader}")).replace("FOLLOWER_NODE", &format!("n{follower}"))
@@ -121,52 +54,33 @@ struct Schedule<'a, 'n, W: Workload> {
     nemesis: &'a mut Nemesis<'n, W::Op>,
     statuses: &'a Statuses,
     rng: Rng,
-    turns: Option<&'a AtomicUsize>,
+    turns: Option<&'a Turns>,
 }
 
 /// Injects faults until `end`, and leaves none in effect.
-///
-/// A run has time for each rule for messages about once, and random draws would miss a third of them. So its clusters take the rules in
-/// `turns`, unless they are simulated and must depend only on their seeds.
 pub(super) async fn run<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
     context: &Context<W::Op>,
     rng: Rng,
-    turns: Option<&AtomicUsize>,
+    turns: Option<&Turns>,
     end: Instant,
 ) -> Result<(), Stop> {
     let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
-    let possible = SEQUENCES
-        .iter()
-        .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
-    let has_own = size >= 3 && nemesis.has_proxies() && nemesis.can(Processes);
-    let need = Reason::needs("a cluster of three nodes that have proxies and can be killed");
-    for name in W::OWN_SEQUENCES.iter().map(|(name, _)| name).filter(|_| !has_own) {
-        statuses.record_sequence(name, Some(need.clone()));
-    }
-    for (name, nodes) in [(MESSAGES, 2), (UNHEARD_FOLLOWER, 3)] {
-        let need = Reason::Needs(format!("a cluster of at least {nodes} nodes that have proxies"));
-        let can_play = size >= nodes && nemesis.has_proxies();
-        statuses.record_sequence(name, Some(if can_play { Reason::NotDrawn } else { need }));
-    }
-    let own =
-        W::OWN_SEQUENCES.iter().filter(|_| has_own).map(|&(name, weight)| (Sequence::Own(name), weight));
-    let possible = possible.map(|&(sequence, _, _, weight)| (sequence, weight)).chain(own);
-    let possible: Vec<Sequence> = possible.flat_map(|(sequence, weight)| vec![sequence; weight]).collect();
-    let (mut schedule, mut next) = (Schedule { workload, nemesis, statuses, rng, turns }, Vec::new());
+    let possible = possible::<W>(nemesis, statuses);
+    let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
+    let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));
+    let mut schedule = Schedule { workload, nemesis, statuses, rng, turns };
     workload.inject_own_faults(schedule.nemesis).await?;
     while Instant::now() < end {
-        // Drawing without replacement gives a short round every kind of sequence.
-        if next.is_empty() {
-            next.clone_from(&possible);
-            schedule.rng.shuffle(&mut next);
-            // Few clusters are large enough for it, so it comes early.
-            if possible.contains(&Sequence::Minority) {
-                next.insert(next.len() - 2, Sequence::Minority);
+        if let Some(sequence) = draws.next(&mut schedule.rng) {
+            // These record themselves, once they have got to their end.
+            if !matches!(sequence, Sequence::CleanRestart | Sequence::Own(_)) {
+                possible
+                    .iter()
+                    .filter(|it| it.0 == sequence)
+                    .for_each(|it| statuses.record_sequence(it.1, None));
             }
-        }
-        if let Some(sequence) = next.pop() {
             if sequence != Sequence::Messages
                 && schedule.nemesis.has_proxies()
                 && size > 1
@@ -202,11 +116,37 @@ pub(super) async fn run<W: Workload>(
         early_end::fail_fast_during_faults(context, schedule.nemesis, &mut checked).await?;
         schedule.wait(400).await?;
     }
-    for (name, _) in W::OWN_SEQUENCES.iter().filter(|_| has_own) {
+    for (_, name, _) in possible {
         statuses.record_sequence(name, Some(Reason::NotDrawn));
     }
     workload.end_faults();
     Ok(())
+}
+
+/// The sequences that the cluster can play, with their names and weights. Those that need proxies are reported if it cannot.
+fn possible<W: Workload>(
+    nemesis: &Nemesis<'_, W::Op>,
+    statuses: &Statuses,
+) -> Vec<(Sequence, &'static str, usize)> {
+    let (size, has_proxies, mut possible) = (nemesis.all().len(), nemesis.has_proxies(), Vec::new());
+    for &(sequence, name, nodes, needs, weight) in SEQUENCES {
+        let needs_proxies = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
+        if size >= nodes && needs.iter().all(|need| nemesis.can(*need)) && (has_proxies || !needs_proxies) {
+            possible.push((sequence, name, weight));
+        } else if needs_proxies {
+            let need = format!("a cluster of at least {nodes} nodes that have proxies");
+            statuses.record_sequence(name, Some(Reason::Needs(need)));
+        }
+    }
+    for &(name, weight) in W::OWN_SEQUENCES {
+        if size >= 3 && has_proxies && nemesis.can(Processes) {
+            possible.push((Sequence::Own(name), name, weight));
+        } else {
+            let need = "a cluster of three nodes that have proxies and can be killed";
+            statuses.record_sequence(name, Some(Reason::needs(need)));
+        }
+    }
+    possible
 }
 
 impl<W: Workload> Schedule<'_, '_, W> {
@@ -374,7 +314,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
         let rules: Vec<_> =
             W::MESSAGE_FAULTS.iter().filter(|(_, cause)| self.workload.sends(*cause)).collect();
         let rule = match self.turns {
-            Some(turns) => turns.fetch_add(1, Relaxed).checked_rem(rules.len()).map(|place| rules[place]),
+            Some(turns) => turns.next_rule(&rules),
             None => self.rng.choice(rules),
         };
         let Some(&(rule, cause)) = rule else { return Ok(()) };
@@ -577,15 +517,8 @@ impl<W: Workload> Schedule<'_, '_, W> {
                         .await?;
                 }
             }
-            Sequence::Messages if self.nemesis.has_proxies() => {
-                self.statuses.record_sequence(MESSAGES, None);
-                self.disturb_messages(&role, leader, follower).await?
-            }
-            Sequence::UnheardFollower if self.nemesis.has_proxies() => {
-                self.statuses.record_sequence(UNHEARD_FOLLOWER, None);
-                self.silence_follower(&role, leader, follower).await?
-            }
-            Sequence::Messages | Sequence::UnheardFollower => {}
+            Sequence::Messages => self.disturb_messages(&role, leader, follower).await?,
+            Sequence::UnheardFollower => self.silence_follower(&role, leader, follower).await?,
             Sequence::Own(name) => {
                 let completed = self.workload.play_own_sequence(name, self.nemesis, &mut self.rng).await?;
                 self.statuses.record_sequence(name, completed.err());

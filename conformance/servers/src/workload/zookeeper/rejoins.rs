@@ -43,7 +43,8 @@ impl ZooKeeper {
         for (is_first, is_idle) in [(false, false), (true, false), (false, true), (true, true)] {
             self.lose_tail(nemesis, is_first, is_idle).await?;
         }
-        if self.requests.one_in(4) {
+        // The ensembles of a run have consecutive seeds, so it plays both.
+        if self.context.seed.is_multiple_of(4) {
             statuses.record_sequence("slow-synchronisation", Some(Reason::NotDrawn));
             statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
             return Ok(USUAL_CHANGES + SILENT_CHANGES);
