@@ -48,6 +48,8 @@ const STALL: Duration = Duration::from_millis(1400);
 const COUNTS_VOTES: Requirement =
     ("zab/vote/6", "that a server adopts only greater votes, and counts only those of voters in its round");
 const JOINS: Requirement = ("zab/vote/9", "that a server joins only a leader that says so and has a quorum");
+const LEADS: Requirement =
+    ("zab/vote/9", "that a server leads if it has a quorum with the followers from its own round");
 const SYNCHRONISES: Requirement =
     ("zab/sync/1", "that a leader makes each learner's history equal to its own");
 const ACCEPTS: Requirement =
@@ -171,7 +173,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     record("played-observer", needs(peers.observer, "an observer"));
     record("played-reconnections", needs(peers.repeater(), "four voters"));
     record("played-commits", committed);
-    nemesis.require(COUNTS_VOTES, &what("be elected"), async || peers.elect().await).await?;
+    nemesis.require(LEADS, &what("be elected"), async || peers.elect_as_followers().await).await?;
     let is_looking = async || {
         sleep(QUIET).await;
         same("its state", peers.ask().await?.state, LOOKING)

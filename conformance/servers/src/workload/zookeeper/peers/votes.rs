@@ -3,10 +3,10 @@
 use highwater_conformance_history::operation::Node;
 use highwater_jute::quorum::packet;
 use highwater_net::TcpListener;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote, accept};
-use super::{LEADER, Peers, Played, narrow};
+use super::{LATER_ANSWER, LEADER, Peers, Played, narrow};
 
 impl Peers {
     /// Sends votes that would have a quorum if they counted, or were adopted.
@@ -58,6 +58,9 @@ impl Peers {
             ("followers of a silent leader", &voters[1..], following),
         ] {
             self.notify(from, vote).await?;
+            // A vote of its own round makes it count that round again.
+            sleep(LATER_ANSWER).await;
+            self.notify_round(own.round).await?;
             self.expect(step, own).await?;
         }
         self.report_leader("a leader and its followers", following).await.map(drop)
@@ -87,6 +90,13 @@ impl Peers {
         let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?);
         let (zxid, _) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
         narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)
+    }
+
+    /// Its supporters have ended the round before any of their votes reaches it. They are a quorum only with its own.
+    pub(super) async fn elect_as_followers(&mut self) -> Played {
+        let own = self.new_round().await?;
+        self.notify(&self.supporters(), Vote { state: FOLLOWING, ..own }).await?;
+        self.expect("followers from its own round", Vote { state: LEADING, ..own }).await
     }
 
     /// Elects the server. Returns its vote.

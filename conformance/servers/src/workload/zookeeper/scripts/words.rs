@@ -131,6 +131,22 @@ impl Script {
         Ok(None)
     }
 
+    /// Whether `crst` and `srst` lower the counts of received packets, which otherwise only grow.
+    async fn resets(&mut self, client: &mut Client) -> Step<[bool; 2]> {
+        let mut are_reset = [false; 2];
+        for ((word, key), is_reset) in
+            [("crst", "recved"), ("srst", "Received")].into_iter().zip(&mut are_reset)
+        {
+            client.post(vec![exists("/"); 20]).await?;
+            client.skip_responses().await?;
+            let count = |fields: BTreeMap<String, String>| fields.get(key)?.parse::<i64>().ok();
+            let before = count(self.traffic(client).await?);
+            self.word(client.node(), word).await?;
+            *is_reset = count(self.traffic(client).await?).is_some_and(|after| Some(after) < before);
+        }
+        Ok(are_reset)
+    }
+
     /// How far `srvr`'s zxid, its node count and that of `mntr` are from what a client reads.
     async fn differences(&mut self, client: &mut Client) -> Step<[Option<i64>; 3]> {
         // ZooKeeper holds the root twice.
@@ -219,12 +235,13 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// Each server counts a connection's packets, and knows its last request. A field that it lacks is not compared.
+/// Each server counts a connection's packets until they are reset, and knows its last request. A field that it lacks is not compared.
 pub(super) async fn counted_packets(s: &mut Script) -> Step {
     s.begin().await?;
     for node in s.context.nodes() {
         let mut client = s.open(Some(node)).await?;
         eventually!(s, "a wrong field in cons or srvr", s.miscounted_packets(&mut client).await?, None);
+        eventually!(s, "whether crst and srst reset the counts", s.resets(&mut client).await?, [true; 2]);
     }
     Ok(())
 }
