@@ -5,18 +5,14 @@ use highwater_conformance_suite::targets::Capability;
 
 use super::scripts::{BROKER, SETTING_SCRIPTS, TOPICS, other_settings};
 use super::topic_settings::describe;
-use super::{Kafka, RETENTION_MINUTES};
+use super::{Kafka, reconfiguration};
 use crate::workload::scripts::run_apart;
-use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Stop, Workload};
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let context = &kafka.shared.context;
-    let completed = if nemesis.all().len() > 2 {
-        Err(Reason::needs("a cluster with one or two nodes"))
-    } else if !kafka.shared.support().is_current {
-        Err("it needs the APIs of Kafka 4.1".into())
-    } else if !context.settings.contains_key(RETENTION_MINUTES) {
-        Err(format!("the launch file does not pass {RETENTION_MINUTES} on").into())
+    let completed = if let Err(why) = reconfiguration::is_possible(kafka, nemesis) {
+        Err(why)
     } else if !nemesis.can(Capability::Processes) {
         Err("nodes cannot be killed".into())
     } else {

@@ -48,12 +48,8 @@ struct Changes<'a, 'n> {
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let (context, nodes) = (&kafka.shared.context, nemesis.all());
-    let completed = if nodes.len() > 2 {
-        Err(Reason::needs("a cluster with one or two nodes"))
-    } else if !kafka.shared.support().is_current {
-        Err("it needs the APIs of Kafka 4.1".into())
-    } else if !context.settings.contains_key(RETENTION_MINUTES) {
-        Err(format!("the launch file does not pass {RETENTION_MINUTES} on").into())
+    let completed = if let Err(why) = is_possible(kafka, nemesis) {
+        Err(why)
     } else {
         kafka.await_health(nemesis).await?;
         let (client, node, id) = (kafka.client("admin"), nodes[0], context.ids[&nodes[0]].to_string());
@@ -62,6 +58,19 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     };
     context.statuses.record_sequence("reconfiguration", completed.err());
     Ok(())
+}
+
+/// Whether the cluster is small, and takes settings from the suite.
+pub(super) fn is_possible(kafka: &Kafka, nemesis: &Nemesis<'_, Op>) -> Completed {
+    if nemesis.all().len() > 2 {
+        Err(Reason::needs("a cluster with one or two nodes"))
+    } else if !kafka.shared.support().is_current {
+        Err("it needs the APIs of Kafka 4.1".into())
+    } else if !kafka.shared.context.settings.contains_key(RETENTION_MINUTES) {
+        Err(format!("the launch file does not pass {RETENTION_MINUTES} on").into())
+    } else {
+        Ok(())
+    }
 }
 
 /// The client's address as brokers see it. They show it for the members of a group.

@@ -8,6 +8,9 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
+use highwater_core::NodeId;
+use highwater_core::batch::{self, VoterEndpoint};
+use highwater_core::quorum::ReplicaKey;
 use highwater_proxy::Messages;
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::response::PartitionData;
@@ -41,6 +44,23 @@ pub(super) struct Voter {
     id: i32,
     directory: Uuid,
     listeners: Vec<Listener>,
+}
+
+impl Voter {
+    /// As a VotersRecord lists it.
+    pub(super) fn entry(&self) -> batch::Voter {
+        let endpoint = |it: &Listener| VoterEndpoint {
+            name: it.name.to_string(),
+            host: it.host.to_string(),
+            port: it.port,
+        };
+        batch::Voter {
+            key: ReplicaKey { id: NodeId(self.id), directory: self.directory },
+            endpoints: self.listeners.iter().map(endpoint).collect(),
+            kraft_version_min: 0,
+            kraft_version_max: 1,
+        }
+    }
 }
 
 struct Changes<'a, 'n> {

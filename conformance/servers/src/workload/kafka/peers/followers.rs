@@ -39,7 +39,7 @@ impl Peers<'_, '_> {
     /// Keeps `committed` at the leader's high watermark, also if it resigns before the end.
     pub(super) async fn play_followers(&mut self, committed: &mut Option<i64>) -> Result<(), Halt> {
         let (epoch, followers) = (self.cluster.epoch, self.cluster.followers.clone());
-        let majority = &followers[..followers.len().div_ceil(2)];
+        let majority = &self.cluster.majority();
         // No real follower has anything beyond this.
         let (base, high_watermark) = self.offsets().await?;
         *committed = Some(high_watermark).filter(|offset| *offset > 0);

@@ -16,7 +16,7 @@ use super::others::{Attempt, Miss, Others, QUIET, require};
 use crate::client::now;
 use crate::workload::{Nemesis, Requirement, Stop};
 
-const REPLICATES: Requirement = (
+pub(super) const REPLICATES: Requirement = (
     "kraft/fetch/3",
     "that a follower appends its leader's batches, and truncates to where their logs diverge",
 );
@@ -35,7 +35,7 @@ const AHEAD: i64 = 1000;
 
 /// A fetch that waits for its response.
 pub(super) struct Fetch {
-    request: Request,
+    pub(super) request: Request,
     pub(super) log: LogEnd,
     high_watermark: Option<i64>,
 }
@@ -180,7 +180,7 @@ impl Others {
     }
 
     /// The voter at this place begins an epoch. That must not change the log.
-    async fn lead(&mut self, place: usize) -> Attempt<Fetch> {
+    pub(super) async fn lead(&mut self, place: usize) -> Attempt<Fetch> {
         self.announce(place).await?;
         if let Some(log) = self.log_ends.last() {
             return self.fetch_from(REPLICATES, *log, "an election").await;
@@ -188,7 +188,22 @@ impl Others {
         self.fetch().await
     }
 
-    async fn append(&mut self, fetch: Fetch, epochs: &[i32], high_watermark: i64) -> Attempt<Fetch> {
+    /// A new leader truncates what the node has after `base`, which must be the end of an epoch.
+    pub(super) async fn lead_from(&mut self, base: LogEnd) -> Attempt<Fetch> {
+        let fetch = self.lead(0).await?;
+        if fetch.log == base {
+            return Ok(fetch);
+        }
+        fetch.request.respond(self.diverging(base));
+        self.fetch_from(REPLICATES, base, "a diverging epoch").await
+    }
+
+    pub(super) async fn append(
+        &mut self,
+        fetch: Fetch,
+        epochs: &[i32],
+        high_watermark: i64,
+    ) -> Attempt<Fetch> {
         let (records, log) = self.batches(fetch.log, epochs);
         let mut reply = self.with_records(records);
         reply.fetched.high_watermark = high_watermark;
@@ -206,10 +221,16 @@ impl Others {
         require(DROPS_LATER_EPOCHS, log.0 <= self.epoch, &text)?;
         require(REPLICATES, (0..super::FAR).contains(&log.1), text)?;
         self.log_ends.push(log);
+        self.longest_log = self.longest_log.max(log.1);
         Ok(Fetch { request, log, high_watermark: Some(high_watermark).filter(|it| *it < i64::MAX) })
     }
 
-    async fn fetch_from(&mut self, requirement: Requirement, log: LogEnd, after: &str) -> Attempt<Fetch> {
+    pub(super) async fn fetch_from(
+        &mut self,
+        requirement: Requirement,
+        log: LogEnd,
+        after: &str,
+    ) -> Attempt<Fetch> {
         let fetch = self.fetch().await?;
         self.require_log(requirement, fetch.log, log, after).map(|()| fetch)
     }
@@ -239,7 +260,7 @@ impl Others {
         }
     }
 
-    fn with_records(&self, records: Vec<u8>) -> Reply {
+    pub(super) fn with_records(&self, records: Vec<u8>) -> Reply {
         let mut reply = self.reply(ErrorCode::NONE);
         reply.fetched.records = Some(records.into());
         reply
@@ -252,18 +273,15 @@ impl Others {
     }
 
     /// Continues a log with one record for each of these epochs, and returns its new end. No record changes the metadata.
-    fn batches(&self, mut log: LogEnd, epochs: &[i32]) -> (Vec<u8>, LogEnd) {
+    pub(super) fn batches(&self, mut log: LogEnd, epochs: &[i32]) -> (Vec<u8>, LogEnd) {
         let all = self.cluster.followers.iter().chain([&self.cluster.leader]);
         let voters = Vec::from_iter(all.map(|it| ReplicaKey { id: NodeId(it.id), directory: Uuid::ZERO }));
         let leader = self.leader.map_or(voters[0].id, |it| NodeId(it.id));
         let change = [ControlRecord::LeaderChange { version: 0, leader, granting: voters.clone(), voters }];
-        let (mut records, mut no_op) = (Vec::new(), Vec::new());
-        MetadataRecord::NoOp(NoOpRecord {}).encode(0, &mut no_op);
+        let mut records = Vec::new();
         for &epoch in epochs {
             if epoch == log.0 {
-                let mut batch = BatchBuilder::new(log.1, epoch);
-                batch.record(now(), None, Some(&no_op));
-                records.extend(batch.build());
+                records.extend(batch_of(log, &NoOpRecord {}.into()));
             } else {
                 records.extend(control_batch(log.1, epoch, now(), &change));
             }
@@ -271,6 +289,14 @@ impl Others {
         }
         (records, log)
     }
+}
+
+/// Continues a log in its last epoch.
+pub(super) fn batch_of((epoch, offset): LogEnd, record: &MetadataRecord) -> Vec<u8> {
+    let (mut batch, mut value) = (BatchBuilder::new(offset, epoch), Vec::new());
+    record.encode(0, &mut value);
+    batch.record(now(), None, Some(&value));
+    batch.build()
 }
 
 impl Fetch {

@@ -170,7 +170,13 @@ impl Voter {
             ApiKey::ApiVersions => framed::<ApiVersionsRequest>(&header, self.versions.clone())?,
             ApiKey::UpdateRaftVoter => framed::<UpdateRaftVoterRequest>(&header, Default::default())?,
             _ => {
-                let Some((epoch, body)) = decode(&header, bytes)? else { return Ok(None) };
+                let Some((epoch, body)) = decode(&header, bytes.clone())? else { return Ok(None) };
+                // A voter that only shares this address never votes.
+                if header.api == ApiKey::Vote
+                    && ![-1, self.id].contains(&VoteRequest::decode(header.version, bytes)?.voter_id)
+                {
+                    return Ok(Some(encode(&header, &body, Reply::new(0, epoch, -1))?));
+                }
                 let (response, reply) = oneshot::channel();
                 self.requests.send(Ok(Request { to: self.id, epoch, body: body.clone(), response })).await?;
                 let Ok(reply) = reply.await else { return Ok(None) };

@@ -9,6 +9,8 @@ mod leaders;
 mod listeners;
 mod messages;
 mod others;
+mod transactions;
+mod voter_sets;
 mod voters;
 
 use std::time::Duration;
@@ -16,6 +18,7 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
+use highwater_core::batch::Voter;
 use highwater_proxy::Messages;
 use highwater_wire::messages::broker_registration::request::{Feature, Listener};
 use highwater_wire::messages::{BrokerRegistrationRequest, VoteRequest};
@@ -34,9 +37,11 @@ const FOLLOWERS: &str = "played-followers";
 const CANDIDATES: &str = "played-candidates";
 const LEADERS: &str = "played-leaders";
 const VOTERS: &str = "played-voters";
+const TRANSACTIONS: &str = "played-metadata-transactions";
+const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 4] = [FOLLOWERS, CANDIDATES, LEADERS, VOTERS];
+const ALONE: [&str; 6] = [FOLLOWERS, CANDIDATES, LEADERS, VOTERS, TRANSACTIONS, VOTER_SETS];
 
 /// An offset beyond every log's end.
 const FAR: i64 = 1 << 40;
@@ -72,6 +77,8 @@ struct Cluster {
     node: Node,
     leader: Replica,
     followers: Vec<Replica>,
+    /// Empty for a static quorum.
+    voters: Vec<Voter>,
 }
 
 struct Peers<'a, 'n> {
@@ -118,8 +125,20 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     };
     let played = completed(played)?;
     record(&[CANDIDATES], played.clone());
-    let played = if played.is_ok() { completed(peers.respond().await)? } else { played };
-    record(&[LEADERS, VOTERS], played);
+    let listening = match played {
+        Ok(()) => completed(peers.listen().await)?,
+        Err(why) => Err(why),
+    };
+    match listening {
+        Ok(mut others) => {
+            leaders::play(&mut others, nemesis).await?;
+            voters::play(&mut others, nemesis).await?;
+            record(&[LEADERS, VOTERS], Ok(()));
+            record(&[TRANSACTIONS], transactions::play(&mut others, nemesis).await?);
+            record(&[VOTER_SETS], voter_sets::play(&mut others, nemesis).await?);
+        }
+        Err(why) => record(&[LEADERS, VOTERS, TRANSACTIONS, VOTER_SETS], Err(why)),
+    }
     Ok(())
 }
 
@@ -162,9 +181,9 @@ async fn is_possible(
     nemesis.until("a description of the quorum", is_decided).await
 }
 
-fn completed(played: Result<(), Halt>) -> Result<Completed, Stop> {
+fn completed<T>(played: Result<T, Halt>) -> Result<Result<T, Reason>, Stop> {
     match played {
-        Ok(()) => Ok(Ok(())),
+        Ok(result) => Ok(Ok(result)),
         Err(Halt::LeftOut(why)) => Ok(Err(why.into())),
         Err(Halt::Stop(stop)) => Err(stop),
     }
@@ -177,7 +196,7 @@ impl Cluster {
     }
 
     async fn of(client: &mut Client) -> Result<Self, Failure> {
-        let (quorum, _) = describe(client, TIMEOUT).await?;
+        let (quorum, voters) = describe(client, TIMEOUT).await?;
         let (mut followers, mut leader) = (Vec::new(), None);
         for voter in &quorum.current_voters {
             let node = client.node_of(voter.replica_id);
@@ -216,7 +235,13 @@ impl Cluster {
             node,
             leader,
             followers,
+            voters: voters.iter().map(|it| it.entry()).collect(),
         })
+    }
+
+    /// The fewest followers that are a majority with the node. At least the last one is not among them.
+    fn majority(&self) -> Vec<Replica> {
+        self.followers[..self.followers.len().div_ceil(2)].to_vec()
     }
 
     fn registration(&self, broker_id: i32) -> BrokerRegistrationRequest {
@@ -244,12 +269,6 @@ fn is_unencoded<R: QuorumRequest>(reply: &Reply) -> bool {
 }
 
 impl Peers<'_, '_> {
-    async fn respond(&mut self) -> Result<(), Halt> {
-        let mut others = self.listen().await?;
-        leaders::play(&mut others, self.nemesis).await?;
-        Ok(voters::play(&mut others, self.nemesis).await?)
-    }
-
     /// Asks the only node that runs. A request to the quorum may be repeated, so it is until the node responds.
     async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Halt> {
         let (client, node) = (&mut self.client, self.cluster.node);

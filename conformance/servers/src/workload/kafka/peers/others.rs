@@ -8,7 +8,7 @@ use highwater_conformance_history::kafka::Op;
 use highwater_wire::ErrorCode;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::candidates::STRIDE;
+use super::candidates::{ADOPTS_EPOCH, STRIDE};
 use super::followers::observer;
 use super::listeners::{Body, Listeners, Request};
 use super::messages::{LogEnd, QuorumRequest, Replica, Reply};
@@ -48,6 +48,8 @@ pub(super) struct Others {
     pub(super) leader: Option<Replica>,
     /// Where the node's log has ended during this attempt. A fetch that it has repeated may still name any of them.
     pub(super) log_ends: Vec<LogEnd>,
+    /// The highest offset that the node has fetched from.
+    pub(super) longest_log: i64,
     started: Instant,
 }
 
@@ -74,22 +76,18 @@ impl Peers<'_, '_> {
         let listeners = bound.map_err(|error| {
             Halt::LeftOut(format!("the suite cannot listen in place of the voters: {error}"))
         })?;
-        let epoch = self.ask(cluster.fenced_fetch()).await?.epoch.unwrap_or(cluster.epoch) + STRIDE;
-        self.ask(cluster.end(cluster.followers[0], epoch)).await?;
-        if !self.nemesis.wait_for(PATIENCE, async || !listeners.received.is_empty()).await? {
+        let (epoch, log_ends, started) = (cluster.epoch, Vec::new(), self.started);
+        let mut others =
+            Others { cluster, client, listeners, epoch, leader: None, log_ends, longest_log: 0, started };
+        let state = others.step(self.nemesis, ADOPTS_EPOCH, "name its epoch", Others::state).await?;
+        others.epoch = state.epoch.unwrap_or(epoch) + STRIDE;
+        self.ask(self.cluster.end(self.cluster.followers[0], others.epoch)).await?;
+        if !self.nemesis.wait_for(PATIENCE, async || !others.listeners.received.is_empty()).await? {
             return Err(Halt::LeftOut(
                 "no request reached the suite at the voters' controller ports".to_owned(),
             ));
         }
-        Ok(Others {
-            cluster,
-            client,
-            listeners,
-            epoch,
-            leader: None,
-            log_ends: Vec::new(),
-            started: self.started,
-        })
+        Ok(others)
     }
 }
 

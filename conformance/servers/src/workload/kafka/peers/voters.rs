@@ -56,17 +56,12 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
     others.step(nemesis, PARKS, "respond to parked fetches in time", Others::wait_at_end).await
 }
 
-fn grant(request: Request) {
+pub(super) fn grant(request: Request) {
     let reply = Reply { is_granted: true, ..Reply::new(0, request.epoch, -1) };
     request.respond(reply);
 }
 
 impl Others {
-    /// The fewest that are a majority with the node. At least the last voter is not among them.
-    fn majority(&self) -> Vec<Replica> {
-        self.cluster.followers[..self.cluster.followers.len().div_ceil(2)].to_vec()
-    }
-
     fn all(&self) -> Vec<Replica> {
         self.cluster.followers.clone()
     }
@@ -83,7 +78,7 @@ impl Others {
     }
 
     async fn refuse_votes(&mut self) -> Attempt {
-        let (majority, mut late) = (self.majority(), self.pre_votes(&self.all()).await?);
+        let (majority, mut late) = (self.cluster.majority(), self.pre_votes(&self.all()).await?);
         late.drain(..majority.len()).for_each(grant);
         self.epoch += 1;
         self.require_defeat(PROMISES_NOTHING, "pre-votes alone").await?;
@@ -97,7 +92,7 @@ impl Others {
 
     /// Each candidacy lacks one vote, and gets its votes from other voters. The last voter's comes during the second.
     async fn vote_late(&mut self) -> Attempt {
-        let (majority, mut requests) = (self.majority(), self.candidacy(&self.all()).await?);
+        let (majority, mut requests) = (self.cluster.majority(), self.candidacy(&self.all()).await?);
         let late = requests.pop();
         self.grant_too_few(requests);
         self.require_defeat(NEEDS_MAJORITY, "one vote less than a majority").await?;
@@ -109,7 +104,7 @@ impl Others {
     /// A voter's refusal names the winner of the same epoch, and then of a later one.
     async fn elect_another(&mut self) -> Attempt {
         for later in [0, 1] {
-            let mut requests = self.candidacy(&self.majority()).await?;
+            let mut requests = self.candidacy(&self.cluster.majority()).await?;
             (self.epoch, self.leader) = (self.epoch + later, self.all().pop());
             self.refuse(requests.remove(0));
             self.await_adoption("a refused vote that names the leader").await?;
@@ -119,7 +114,7 @@ impl Others {
 
     /// Returns the epoch.
     async fn compete(&mut self) -> Attempt<i32> {
-        self.candidacy(&self.majority()).await?;
+        self.candidacy(&self.cluster.majority()).await?;
         self.require_own_vote(ONE_VOTE, self.epoch).await.map(|()| self.epoch)
     }
 
@@ -142,7 +137,8 @@ impl Others {
         for voter in &all {
             self.fetch_as(*voter, log_of(*voter)).await?;
         }
-        let (began, loyal) = (Instant::now(), [&self.majority()[1..], &[0, 1].map(observer)].concat());
+        let (began, loyal) =
+            (Instant::now(), [&self.cluster.majority()[1..], &[0, 1].map(observer)].concat());
         for replica in loyal.into_iter().cycle() {
             if self.ask(self.cluster.fetch(replica, self.epoch, log_of(replica))).await?.code != 0 {
                 break;
@@ -219,29 +215,34 @@ impl Others {
         tokio::spawn(async move { client.ask(node, request, i16::MAX, LONG).await.is_ok() })
     }
 
-    async fn commit(&mut self, end: LogEnd) -> Attempt {
-        for voter in self.majority() {
+    pub(super) async fn commit(&mut self, end: LogEnd) -> Attempt {
+        for voter in self.cluster.majority() {
             self.fetch_as(voter, end).await?;
         }
         self.observe("commit what a majority has", |found| found.high_watermark >= end.1).await.map(drop)
     }
 
     /// A bare majority elects the node with a tail that is not committed. Returns the ends of that tail and of its log.
-    async fn elect(&mut self) -> Attempt<(LogEnd, LogEnd)> {
+    pub(super) async fn elect(&mut self) -> Attempt<(LogEnd, LogEnd)> {
         self.log_ends.clear();
         let tail = self.lead_and_append().await?.log;
-        for request in self.candidacy(&self.majority()).await? {
+        for request in self.candidacy(&self.cluster.majority()).await? {
             let text =
                 format!("sent {}, after a fetch from offset {} of epoch {}", request.body, tail.1, tail.0);
             require(DESCRIBES_LOG, request.body == Body::Vote { pre_vote: false, log: tail }, text)?;
             grant(request);
         }
+        Ok((tail, self.await_own_record(tail).await?))
+    }
+
+    /// Waits until the node leads, and has appended to `tail`. Returns the end of its log.
+    pub(super) async fn await_own_record(&mut self, tail: LogEnd) -> Attempt<LogEnd> {
         let epoch = self.epoch;
         let what = "lead with a bare majority, and append a record (kraft/vote/5, kraft/commit/2)";
         let has_begun = |found: &Fetched| {
             found.diverging_epoch.epoch == epoch && found.diverging_epoch.end_offset > tail.1
         };
-        Ok((tail, (epoch, self.observe(what, has_begun).await?.diverging_epoch.end_offset)))
+        Ok((epoch, self.observe(what, has_begun).await?.diverging_epoch.end_offset))
     }
 
     /// Waits until it leads with the wanted offsets. A longer log of its epoch is told its log's end and its high watermark.
@@ -257,7 +258,7 @@ impl Others {
         Err(Miss::Late(format!("it did not {what}")))
     }
 
-    async fn fetch_as(&mut self, replica: Replica, log: LogEnd) -> Attempt<Fetched> {
+    pub(super) async fn fetch_as(&mut self, replica: Replica, log: LogEnd) -> Attempt<Fetched> {
         Ok(self.tell(self.cluster.fetch(replica, self.epoch, log)).await?.fetched)
     }
 
@@ -269,7 +270,7 @@ impl Others {
     }
 
     /// These voters grant their pre-votes. Returns the requests for their votes.
-    async fn candidacy(&mut self, voters: &[Replica]) -> Attempt<Vec<Request>> {
+    pub(super) async fn candidacy(&mut self, voters: &[Replica]) -> Attempt<Vec<Request>> {
         self.pre_votes(voters).await?.into_iter().for_each(grant);
         self.epoch += 1;
         self.votes(voters, false).await
@@ -286,11 +287,11 @@ impl Others {
     }
 
     fn grant_too_few(&self, mut requests: Vec<Request>) {
-        requests.drain(..self.majority().len() - 1).for_each(grant);
+        requests.drain(..self.cluster.majority().len() - 1).for_each(grant);
         requests.into_iter().for_each(|request| self.refuse(request));
     }
 
-    async fn require_defeat(&mut self, requirement: Requirement, with: &str) -> Attempt {
+    pub(super) async fn require_defeat(&mut self, requirement: Requirement, with: &str) -> Attempt {
         let has_won = self.state().await?.leader == Some(self.cluster.leader.id);
         require(requirement, !has_won, format!("became the leader with {with}"))
     }

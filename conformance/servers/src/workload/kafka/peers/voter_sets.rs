@@ -1,0 +1,138 @@
+//! Sends a follower voter sets that are never committed (KIP-853). The votes that it then needs show which set it acts on.
+
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::Op;
+use highwater_core::NodeId;
+use highwater_core::batch::{ControlRecord, Voter, control_batch};
+use highwater_core::quorum::ReplicaKey;
+use tokio::time::{sleep, timeout};
+
+use super::followers::observer;
+use super::leaders::REPLICATES;
+use super::messages::{LogEnd, Replica, pre};
+use super::others::{Attempt, Others, QUIET, require};
+use super::voters::grant;
+use super::{FAR, played_uuid};
+use crate::client::now;
+use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop};
+
+const USES_LAST_SET: Requirement = (
+    "kraft/voters/2",
+    "that a node's voters are those of the last VotersRecord in its log, committed or not",
+);
+const LEAVES_ITSELF_OUT: Requirement =
+    ("kraft/voters/4", "that a candidate outside its voter set does not count its own vote");
+const VOTES_OUTSIDE_SET: Requirement =
+    ("kraft/voters/6", "that a controller votes although its voter set lacks the candidate, or itself");
+
+/// The id of a voter that no node is.
+const NEW_VOTER: i32 = 8_998;
+
+/// How long a removed voter gets to campaign. Kafka never does.
+const CAMPAIGN: Duration = Duration::from_secs(1);
+
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+    let old = others.cluster.voters.clone();
+    if old.len() != others.cluster.followers.len() + 1 {
+        return Ok(Err(Reason::needs("a quorum with kraft.version 1")));
+    }
+    let new = others.with_other_majority();
+    let append = async |others: &mut Others| Ok(others.lead_and_append().await?.log);
+    let base = others.step(nemesis, REPLICATES, "append records", append).await?;
+
+    let change = async |others: &mut Others| {
+        others.replace_tail(base, Some(&new)).await?;
+        others.require_majority_of(&new, "a change that is not committed").await
+    };
+    others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set", change).await?;
+    others.restart(nemesis)?;
+    let has_kept = async |others: &mut Others| others.require_majority_of(&new, "a change and a crash").await;
+    others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set after a crash", has_kept).await?;
+    let revert = async |others: &mut Others| {
+        others.replace_tail(base, None).await?;
+        others.require_vote_for(new_voter(), "a candidate outside its voter set").await?;
+        others.require_majority_of(&old, "the truncation of a change").await
+    };
+    others
+        .step(nemesis, USES_LAST_SET, "win a majority of the voters before a truncated change", revert)
+        .await?;
+    let remove = async |others: &mut Others| others.remove_node(base).await;
+    others.step(nemesis, VOTES_OUTSIDE_SET, "vote after its removal", remove).await.map(Ok)
+}
+
+fn new_voter() -> Replica {
+    Replica { id: NEW_VOTER, directory: played_uuid(NEW_VOTER) }
+}
+
+impl Others {
+    /// One voter more or less, whichever changes the size of a majority. A new voter shares the last one's address.
+    fn with_other_majority(&self) -> Vec<Voter> {
+        let (mut voters, last) = (self.cluster.voters.clone(), self.cluster.followers.last().map(|it| it.id));
+        let place = voters.iter().position(|it| Some(it.key.id.0) == last).unwrap_or_default();
+        if voters.len().is_multiple_of(2) {
+            voters.remove(place);
+        } else {
+            let key = ReplicaKey { id: NodeId(NEW_VOTER), directory: new_voter().directory };
+            voters.push(Voter { key, ..voters[place].clone() });
+        }
+        voters
+    }
+
+    /// A new leader truncates the node's log to `base`, and may send a voter set.
+    async fn replace_tail(&mut self, base: LogEnd, voters: Option<&[Voter]>) -> Attempt {
+        let fetch = self.lead_from(base).await?;
+        let Some(voters) = voters else { return Ok(()) };
+        // Kafka 4.3.1 never reads a VotersRecord at an offset that it has truncated (voters-unread-after-truncation).
+        let padding = vec![self.epoch; (self.longest_log - base.1).clamp(1, 1000) as usize];
+        let (mut records, (epoch, offset)) = self.batches(base, &padding);
+        records.extend(control_batch(offset, epoch, now(), &[ControlRecord::Voters(voters.to_vec())]));
+        fetch.request.respond(self.with_records(records));
+        self.fetch_from(REPLICATES, (epoch, offset + 1), "a VotersRecord").await.map(drop)
+    }
+
+    /// The node needs a bare majority of these voters to lead, and commits nothing with less. It is one of them.
+    async fn require_majority_of(&mut self, voters: &[Voter], after: &str) -> Attempt {
+        let needed = self.cluster.followers[..voters.len() / 2].to_vec();
+        let too_few = format!("{} of {} voters, after {after}", needed.len(), voters.len());
+        self.log_ends.clear();
+        let tail = self.lead(0).await?.log;
+        let mut requests = self.candidacy(&needed).await?;
+        requests.drain(1..).for_each(grant);
+        self.require_defeat(USES_LAST_SET, &too_few).await?;
+        requests.into_iter().for_each(grant);
+        let end = self.await_own_record(tail).await?;
+
+        let mut removed = self.cluster.followers.clone();
+        removed.retain(|it| voters.iter().all(|voter| voter.key.id.0 != it.id));
+        for replica in needed[1..].iter().chain(&removed) {
+            self.fetch_as(*replica, end).await?;
+        }
+        sleep(QUIET).await;
+        let found = self.fetch_as(observer(0), end).await?.high_watermark;
+        require(USES_LAST_SET, found <= tail.1, format!("committed a record with {too_few}"))
+    }
+
+    async fn remove_node(&mut self, base: LogEnd) -> Attempt {
+        let (mut voters, all) = (self.cluster.voters.clone(), self.cluster.followers.clone());
+        voters.retain(|it| it.key.id.0 != self.cluster.leader.id);
+        self.replace_tail(base, Some(&voters)).await?;
+        self.require_vote_for(all[0], "a candidate, after a removal of itself that is not committed").await?;
+        let Ok(requests) = timeout(CAMPAIGN, self.candidacy(&all)).await else { return Ok(()) };
+        let mut requests = requests?;
+        requests.drain(..all.len() / 2).for_each(grant);
+        let too_few = format!("{} of the {} voters that are left without it", all.len() / 2, all.len());
+        self.require_defeat(LEAVES_ITSELF_OUT, &too_few).await
+    }
+
+    /// The candidate is the first of its epoch, and has the better log.
+    async fn require_vote_for(&mut self, candidate: Replica, who: &str) -> Attempt {
+        self.enter_epoch(None);
+        let vote = self.cluster.vote(candidate, self.epoch, (self.epoch - 1, FAR));
+        for (kind, request) in [("vote", vote.clone()), ("pre-vote", pre(vote))] {
+            let reply = self.ask(request).await?;
+            require(VOTES_OUTSIDE_SET, reply.is_granted, format!("refused its {kind} to {who}: {reply}"))?;
+        }
+        Ok(())
+    }
+}
