@@ -70,7 +70,9 @@ fn without_flushes(launch: &str, flags: &str) -> String {
     let file = launch.replace("[node]\n", "[node]\nenv.LD_PRELOAD = '{{here}}/lazy.so'\n");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
     let line = format!("conformance --target launch:mine.toml workload --nodes 1 --threads 1 {flags}");
-    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    let run = || command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    // Another test's broker may call syncfs just before a power loss, which then has nothing to lose.
+    let output = (0..2).map(|_| run()).find(|it| !it.status.success()).unwrap_or_else(run);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     text(&output)
 }
