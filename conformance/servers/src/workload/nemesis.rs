@@ -85,6 +85,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.context.nodes()
     }
 
+    /// Tells the user what the cluster is doing.
+    pub(super) fn show(&self, activity: &str) {
+        self.observer.progress(&format!("seed {}: {activity}", self.context.seed));
+    }
+
     /// How many of the first nodes vote.
     pub(super) fn voters(&self) -> usize {
         self.context.voters
@@ -531,6 +536,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             })?;
             if deadline.elapsed() > THROTTLE_AFTER {
                 throttle.get_or_insert_with(Throttle::new);
+                self.show(&format!("has waited {} s for {what}", deadline.elapsed().as_secs()));
             }
             let cause = match timeout(ATTEMPT_MAX, attempt()).await {
                 Ok(Ok(result)) => return Ok(result),

@@ -232,8 +232,14 @@ async fn drive<W: Workload>(
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
     nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
 
-    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, Instant::now() + round.time).await?;
+    nemesis.show("the first faults");
+    let began = Instant::now();
+    workload.inject_own_faults(nemesis).await?;
+    // These can take a JVM's whole time, and no other cluster plays the drawn sequences meanwhile.
+    let end = if round.slowdown > 1 { Instant::now() } else { began } + round.time;
+    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, end).await?;
 
+    nemesis.show("recovery and the last reads");
     workload.await_health(nemesis).await?;
     let since = Instant::now();
     nemesis

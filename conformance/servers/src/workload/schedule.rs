@@ -71,15 +71,13 @@ pub(super) async fn run<W: Workload>(
     let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
     let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));
     let mut schedule = Schedule { workload, nemesis, statuses, rng, turns };
-    workload.inject_own_faults(schedule.nemesis).await?;
     while Instant::now() < end {
         if let Some(sequence) = draws.next(&mut schedule.rng) {
+            let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
+            schedule.nemesis.show(&format!("{name}, {} s of faults left", (end - Instant::now()).as_secs()));
             // These record themselves, once they have got to their end.
             if !matches!(sequence, Sequence::CleanRestart | Sequence::Own(_)) {
-                possible
-                    .iter()
-                    .filter(|it| it.0 == sequence)
-                    .for_each(|it| statuses.record_sequence(it.1, None));
+                statuses.record_sequence(name, None);
             }
             if sequence != Sequence::Messages
                 && schedule.nemesis.has_proxies()

@@ -91,6 +91,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
 }
 
 async fn last_faults(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    nemesis.show("changes of settings, brokers and voters");
     reconfiguration::run(kafka, nemesis).await?;
     other_settings::run(kafka, nemesis).await?;
     last_settings::run(kafka, nemesis).await?;

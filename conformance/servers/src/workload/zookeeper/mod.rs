@@ -306,8 +306,10 @@ impl Workload for ZooKeeper {
             return Ok(());
         }
         scripts::run(&mut self, nemesis).await?;
+        nemesis.show("limits and other settings");
         self.try_limits(nemesis).await?;
         self.change_settings(nemesis).await?;
+        nemesis.show("played peers");
         peers::run(&self, nemesis).await
     }
 }
