@@ -7,25 +7,20 @@
 //! failure that repeats is a violation, unless it is [damaged data](Attempt::same_data).
 
 mod attempt;
+mod pending;
 mod stages;
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
 
 use tokio::time::Instant;
 
 use super::recorder::lock;
-use super::{Context, Nemesis, Reason, Requirement, Stop, Workload, early_end};
-use attempt::Progress;
+use super::{Context, Nemesis, Requirement, Stop, Workload, early_end};
 pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
 };
-
-/// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
-const WRONG_AT_ONE_STEP: usize = 3;
-const WRONG_AT_ANY_STEP: usize = 5;
-const WAITS_IN_VAIN: usize = 2;
-pub(super) const ATTEMPTS_MAX: usize = 6;
+pub(super) use pending::{ATTEMPTS_MAX, is_violation};
+use pending::{Pending, Verdict, new};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
@@ -67,37 +62,6 @@ pub(super) trait Scripted: Workload {
     }
 }
 
-/// A script that has not passed yet.
-struct Pending<S> {
-    name: String,
-    requirement: Requirement,
-    body: Body<S>,
-    progress: Arc<Mutex<Progress>>,
-    /// The step of each wrong response so far.
-    wrong: Vec<String>,
-    /// Likewise for the connections that a server closed.
-    disconnections: Vec<String>,
-    waits_in_vain: usize,
-    /// How its last attempt failed.
-    last: Option<String>,
-    /// See [`Attempt::suspect`].
-    suspects: Vec<String>,
-}
-
-fn new<S>(&(name, requirement, body): &(&str, Requirement, Body<S>)) -> Pending<S> {
-    Pending {
-        name: name.replace('_', "-"),
-        requirement,
-        body,
-        progress: Arc::default(),
-        wrong: Vec::new(),
-        disconnections: Vec::new(),
-        waits_in_vain: 0,
-        last: None,
-        suspects: Vec::new(),
-    }
-}
-
 pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
     judge(W::SCRIPTS.iter().map(new).collect(), Some(W::SNAPSHOT_SCRIPT), workload, nemesis).await
 }
@@ -122,6 +86,7 @@ async fn judge<W: Scripted>(
     let (mut may_hurry, mut has_stalled) = (true, false);
     for attempt in 1..=ATTEMPTS_MAX {
         let judged = all.len();
+        nemesis.show(&format!("attempt {attempt} at {judged} of the scripts"));
         let mut companions: Vec<_> = all.iter().flat_map(|one| one.suspects.clone()).collect();
         if all.iter().any(|one| !one.wrong.is_empty() || one.waits_in_vain > 0) {
             companions.extend(companion.map(str::to_owned));
@@ -132,65 +97,23 @@ async fn judge<W: Scripted>(
         all.truncate(judged);
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
-            if let (Some(Err(End::Unsupported(_) | End::NotDrawn(_))), Some(last)) =
-                (&progress.end, &script.last)
-            {
-                statuses.note(format!("could not be tried again: {last}"));
-            }
-            let found = match progress.end {
-                Some(Ok(())) => {
+            let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
+            match script.count(attempt, progress) {
+                Verdict::Undecided => all.push(script),
+                Verdict::LeftOut(reason) => statuses.record_script(&script.name, Some(reason)),
+                Verdict::Passed => {
                     statuses.record_script(&script.name, None);
                     script.last.inspect(|last| statuses.note(format!("{PASSED_LATER}{last}")));
-                    continue;
                 }
-                Some(Err(End::Unsupported(why))) => {
-                    statuses.record_script(&script.name, Some(why.into()));
-                    continue;
-                }
-                Some(Err(End::NotDrawn(what))) => {
-                    statuses
-                        .record_script(&script.name, Some(Reason::Needs(format!("a cluster with {what}"))));
-                    continue;
-                }
-                Some(Err(End::Wrong { step, found })) => {
-                    let steps = if progress.was_disconnected {
-                        &mut script.disconnections
+                // The others go on, since the user may have accepted this failure.
+                Verdict::Failed { found, stalls } => {
+                    statuses.record_script(&script.name, None);
+                    if stalls && nemesis.observer.is_known(script.requirement.0, &found) {
+                        may_hurry = false;
                     } else {
-                        &mut script.wrong
-                    };
-                    steps.extend((!progress.is_disturbed).then(|| step.clone()));
-                    format!("{step}: {found}")
-                }
-                Some(Err(End::Stalled)) | None => {
-                    script.waits_in_vain += 1;
-                    format!("waited in vain for {}", progress.waits_for)
-                }
-            };
-            let found = format!(
-                "in attempt {attempt} of the script {}{}, {found}",
-                script.name,
-                progress.stage.words()
-            );
-            let stalls = script.waits_in_vain == WAITS_IN_VAIN;
-            let repeats = stalls
-                || is_violation(&script.wrong)
-                || repeats_of_last(&script.disconnections) == ATTEMPTS_MAX;
-            // The others go on, since the user may have accepted this failure.
-            match progress.is_conclusive || repeats {
-                true if stalls && nemesis.observer.is_known(script.requirement.0, &found) => {
-                    statuses.record_script(&script.name, None);
-                    may_hurry = false;
-                }
-                true => {
-                    has_stalled |= stalls;
-                    statuses.record_script(&script.name, None);
-                    let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
-                    statuses.violate_at(script.requirement, found, time);
-                }
-                false => {
-                    script.last = Some(found);
-                    script.suspects.extend(progress.suspects);
-                    all.push(script);
+                        has_stalled |= stalls;
+                        statuses.violate_at(script.requirement, found, time);
+                    }
                 }
             }
         }
@@ -203,17 +126,12 @@ async fn judge<W: Scripted>(
             return Ok(());
         }
     }
-    let last = all.pop().and_then(|script| script.last).unwrap_or_default();
-    Err(Stop::Inconclusive(format!("a script never ran undisturbed: {last}")))
-}
-
-/// Whether wrong responses at these steps, of which the last is new, are too many for chance.
-pub(super) fn is_violation(wrong: &[String]) -> bool {
-    repeats_of_last(wrong) == WRONG_AT_ONE_STEP || wrong.len() == WRONG_AT_ANY_STEP
-}
-
-fn repeats_of_last(steps: &[String]) -> usize {
-    steps.iter().filter(|step| Some(*step) == steps.last()).count()
+    // Its failure would have been accepted if it had repeated.
+    all.retain(|it| {
+        it.lack.is_none()
+            || !nemesis.observer.is_known(it.requirement.0, it.last.as_deref().unwrap_or_default())
+    });
+    all.pop().map_or(Ok(()), |script| Err(Stop::Inconclusive(script.doubt())))
 }
 
 /// On a busy machine dozens of scripts need a second attempt. Only the first few keep their lines.

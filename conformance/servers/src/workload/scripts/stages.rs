@@ -136,9 +136,7 @@ impl<W: Scripted> Stages<'_, '_, W> {
         }
         self.workload.await_health(self.nemesis).await?;
         self.nemesis.add_rule(&rule_for(W::UNHEARD_FOLLOWER, follower, follower))?;
-        // A script that has failed is left out too, so a slow follower must not end its next attempt.
-        let is_repeated = self.all.iter().any(|one| one.last.is_some());
-        if self.nemesis.await_match(if is_repeated { 6 * MATCH } else { MATCH }).await.is_none() {
+        if self.nemesis.await_match(MATCH).await.is_none() {
             self.leave_out(Stage::Lagging, "no proxy saw a follower replicate");
         }
         self.enter(Stage::Lagging, None).await
