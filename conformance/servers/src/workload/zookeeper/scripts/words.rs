@@ -34,6 +34,10 @@ fn under(answer: &str, heading: &str) -> Vec<String> {
     sorted(lines.map_while(|line| line.strip_prefix('\t')).map(str::to_owned))
 }
 
+fn lacks(key: &str) -> End {
+    End::Unsupported(format!("cons or srvr has no field {key}"))
+}
+
 impl Script {
     pub(super) async fn word(&mut self, node: Node, word: &str) -> Step<String> {
         loop {
@@ -110,7 +114,6 @@ impl Script {
             client.ok("a request that is counted", request).await?;
         }
         let after = self.traffic(client).await?;
-        let lacks = |key: &str| End::Unsupported(format!("cons or srvr has no field {key}"));
         let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
         for (key, most) in [("recved", 3), ("sent", 3), ("Received", i64::MAX), ("Sent", i64::MAX)] {
             let growth =
@@ -140,9 +143,9 @@ impl Script {
             client.post(vec![exists("/"); 20]).await?;
             client.skip_responses().await?;
             let count = |fields: BTreeMap<String, String>| fields.get(key)?.parse::<i64>().ok();
-            let before = count(self.traffic(client).await?);
+            let before = count(self.traffic(client).await?).ok_or_else(|| lacks(key))?;
             self.word(client.node(), word).await?;
-            *is_reset = count(self.traffic(client).await?).is_some_and(|after| Some(after) < before);
+            *is_reset = count(self.traffic(client).await?).is_some_and(|after| after < before);
         }
         Ok(are_reset)
     }
@@ -235,12 +238,21 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// Each server counts a connection's packets until they are reset, and knows its last request. A field that it lacks is not compared.
+/// Each server counts a connection's packets, and knows its last request. A field that it lacks is not compared.
 pub(super) async fn counted_packets(s: &mut Script) -> Step {
     s.begin().await?;
     for node in s.context.nodes() {
         let mut client = s.open(Some(node)).await?;
         eventually!(s, "a wrong field in cons or srvr", s.miscounted_packets(&mut client).await?, None);
+    }
+    Ok(())
+}
+
+/// It waits until [`counted_packets`] has ended.
+pub(super) async fn reset_counts(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::Busy).await?;
+    for node in s.context.nodes() {
+        let mut client = s.open(Some(node)).await?;
         eventually!(s, "whether crst and srst reset the counts", s.resets(&mut client).await?, [true; 2]);
     }
     Ok(())
