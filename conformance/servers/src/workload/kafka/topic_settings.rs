@@ -97,14 +97,12 @@ pub(super) async fn describe(
     check(result.error_code).map(|()| result.configs)
 }
 
-/// Applies one operation of IncrementalAlterConfigs to these settings of a resource. The history lacks it.
-pub(super) async fn alter(
-    client: &mut Client,
-    node: Node,
+/// Applies one operation to these settings of a resource.
+pub(super) fn altering(
     (resource_type, name): (i8, &str),
     config_operation: i8,
     all: &[(&str, impl AsRef<str>)],
-) -> Result<(), Failure> {
+) -> IncrementalAlterConfigsRequest {
     let configs = all.iter().map(|(name, value)| AlterableConfig {
         name: (*name).into(),
         config_operation,
@@ -112,7 +110,18 @@ pub(super) async fn alter(
     });
     let resource =
         AlterConfigsResource { resource_type, resource_name: name.into(), configs: configs.collect() };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }
+}
+
+/// Sends the request of [`altering`]. The history lacks it.
+pub(super) async fn alter(
+    client: &mut Client,
+    node: Node,
+    resource: (i8, &str),
+    operation: i8,
+    all: &[(&str, impl AsRef<str>)],
+) -> Result<(), Failure> {
+    let request = altering(resource, operation, all);
     let results = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await?.responses;
     check(results.first().ok_or_else(|| Failure::missing("resource"))?.error_code)
 }

@@ -253,7 +253,13 @@ impl Voter<'_, '_, '_> {
             [(what, earlier, FENCED), later, ("an epoch that it does not lead", self.epoch, NOT_LEADER)]
         {
             self.gives(FENCES, what, self.cluster().fetch(peer, epoch, self.newer), outcome).await?;
-            self.gives(FENCES, what, self.cluster().fetch_snapshot(peer, epoch), outcome).await?;
+            self.gives(
+                FENCES,
+                what,
+                self.cluster().fetch_snapshot(peer, epoch, (self.cluster().epoch, FAR)),
+                outcome,
+            )
+            .await?;
         }
         Ok(())
     }

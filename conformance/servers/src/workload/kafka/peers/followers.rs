@@ -27,7 +27,7 @@ const KNOWS_DIRECTORIES: Requirement =
     ("kraft/voters/8", "that only fetches from a voter's own directory count");
 
 /// The id of a broker whose registration is the record to commit.
-const NEW_BROKER: i32 = 8_999;
+pub(super) const NEW_BROKER: i32 = 8_999;
 
 const WAIT: Duration = Duration::from_millis(100);
 
@@ -97,7 +97,13 @@ impl Peers<'_, '_> {
             ("an unknown snapshot", epoch, ErrorCode::SNAPSHOT_NOT_FOUND),
         ];
         for (what, epoch, code) in snapshots {
-            self.leader_gives(FENCES, what, self.cluster.fetch_snapshot(followers[0], epoch), code).await?;
+            self.leader_gives(
+                FENCES,
+                what,
+                self.cluster.fetch_snapshot(followers[0], epoch, (self.cluster.epoch, FAR)),
+                code,
+            )
+            .await?;
         }
 
         // No record has epoch 0. At the log's start, only the snapshot can show that.

@@ -2,7 +2,7 @@
 
 use highwater_conformance_history::kafka::Op;
 use highwater_core::NodeId;
-use highwater_core::batch::{BatchBuilder, ControlRecord, control_batch};
+use highwater_core::batch::{ControlRecord, control_batch};
 use highwater_core::controller::{MetadataRecord, NoOpRecord};
 use highwater_core::quorum::ReplicaKey;
 use highwater_wire::messages::fetch::response::{EpochEndOffset, SnapshotId};
@@ -27,7 +27,7 @@ const DROPS_LATER_EPOCHS: Requirement =
 const COMMITS_VERIFIED: Requirement =
     ("kraft/commit/5", "that a follower takes a high watermark only as far as its log is verified");
 const FLUSHES: Requirement = ("kraft/flush/1", "that a follower flushes records before it acknowledges them");
-const FETCHES_SNAPSHOTS: Requirement =
+pub(super) const FETCHES_SNAPSHOTS: Requirement =
     ("kraft/snapshot/1", "that a follower fetches the snapshot that its leader names, part by part");
 
 /// How far a leader's log is ahead, where the follower never gets to its end.
@@ -115,19 +115,12 @@ impl Others {
     /// The leader deletes the first snapshot, and is deposed during the second.
     async fn abandon_snapshots(&mut self) -> Attempt {
         let mut fetch = self.lead(0).await?;
-        let (log, header) = (fetch.log, ControlRecord::SnapshotHeader { last_contained_timestamp: now() });
+        let log = fetch.log;
         for (end_offset, is_deposed) in [(log.1 + AHEAD, false), (log.1 + 2 * AHEAD, true)] {
-            let (epoch, mut reply) = (self.epoch, self.reply(ErrorCode::NONE));
-            reply.fetched.snapshot_id = SnapshotId { end_offset, epoch };
-            fetch.request.respond(reply);
-            let mut position = 0;
-            for part in control_batch(0, epoch, now(), std::slice::from_ref(&header)).chunks(50) {
-                self.fetch_of_snapshot((epoch, end_offset), position)
-                    .await?
-                    .respond(self.with_records(part.to_vec()));
-                position += part.len() as i64;
-            }
-            let request = self.fetch_of_snapshot((epoch, end_offset), position).await?;
+            let (id, bytes) = ((self.epoch, end_offset), self.cluster.snapshot(self.epoch, &[], &[]));
+            let start = &bytes[..100];
+            self.send_parts(fetch, id, start.chunks(50), bytes.len()).await?;
+            let request = self.fetch_of_snapshot(id, start.len() as i64).await?;
             if is_deposed {
                 self.enter_epoch(Some(self.cluster.followers[1]));
                 self.refuse(request);
@@ -135,6 +128,25 @@ impl Others {
                 request.respond(self.reply(ErrorCode::SNAPSHOT_NOT_FOUND));
             }
             fetch = self.fetch_from(FETCHES_SNAPSHOTS, log, "a part of a snapshot").await?;
+        }
+        Ok(())
+    }
+
+    /// Refers a fetch to a snapshot of this size, and sends these parts of it.
+    pub(super) async fn send_parts(
+        &mut self,
+        fetch: Fetch,
+        id: LogEnd,
+        parts: impl Iterator<Item = &[u8]>,
+        size: usize,
+    ) -> Attempt {
+        let (mut reply, mut position) = (self.reply(ErrorCode::NONE), 0);
+        reply.fetched.snapshot_id = SnapshotId { end_offset: id.1, epoch: id.0 };
+        fetch.request.respond(reply);
+        for part in parts {
+            let reply = Reply { snapshot_bytes: size as i64, ..self.with_records(part.to_vec()) };
+            self.fetch_of_snapshot(id, position).await?.respond(reply);
+            position += part.len() as i64;
         }
         Ok(())
     }
@@ -156,9 +168,7 @@ impl Others {
             ((a, base + 1), (a, base + 1), "a diverging epoch that is shorter at the leader"),
         ];
         for (diverging, log, after) in steps {
-            let mut reply = self.diverging(diverging);
-            reply.fetched.high_watermark = base + AHEAD;
-            fetch.request.respond(reply);
+            fetch.request.respond(self.diverging(diverging).committing(base + AHEAD));
             fetch = self.fetch_from(REPLICATES, log, after).await?;
             fetch.require_committed_within(base + 1)?;
         }
@@ -205,18 +215,34 @@ impl Others {
         high_watermark: i64,
     ) -> Attempt<Fetch> {
         let (records, log) = self.batches(fetch.log, epochs);
-        let mut reply = self.with_records(records);
-        reply.fetched.high_watermark = high_watermark;
-        fetch.request.respond(reply);
+        fetch.request.respond(self.with_records(records).committing(high_watermark));
         self.fetch_from(REPLICATES, log, &format!("{} batches", epochs.len())).await
+    }
+
+    /// Sends one batch of the log's last epoch.
+    pub(super) async fn append_records(
+        &mut self,
+        fetch: Fetch,
+        records: &[MetadataRecord],
+        high_watermark: i64,
+    ) -> Attempt<Fetch> {
+        let (epoch, end) = fetch.log;
+        fetch
+            .request
+            .respond(self.with_records(self.cluster.batch_of(fetch.log, records)).committing(high_watermark));
+        self.fetch_from(REPLICATES, (epoch, end + records.len() as i64), "a batch").await
     }
 
     /// The node's next request to its leader, which must be a fetch.
     async fn fetch(&mut self) -> Attempt<Fetch> {
-        let request = self.next_at_leader().await?;
+        let mut request = self.next_at_leader().await?;
         let Body::Fetch { log, high_watermark } = request.body else {
-            return Err(Miss::Late(format!("it sent {} to its leader, instead of a fetch", request.body)));
+            let why = format!("it sent {} to its leader, instead of a fetch", request.body);
+            self.refuse(request);
+            return Err(Miss::Late(why));
         };
+        // If Kafka fetches right after a connection was closed, the fetch may stay unsent until it times out.
+        request.fallback = Some(self.reply(ErrorCode::NONE));
         let text = format!("sent {} to the leader of epoch {}", request.body, self.epoch);
         require(DROPS_LATER_EPOCHS, log.0 <= self.epoch, &text)?;
         require(REPLICATES, (0..super::FAR).contains(&log.1), text)?;
@@ -249,7 +275,13 @@ impl Others {
     }
 
     /// `found` is from the last fetch.
-    fn require_log(&self, requirement: Requirement, found: LogEnd, expected: LogEnd, after: &str) -> Attempt {
+    pub(super) fn require_log(
+        &self,
+        requirement: Requirement,
+        found: LogEnd,
+        expected: LogEnd,
+        after: &str,
+    ) -> Attempt {
         let text = format!(
             "fetched from offset {} of epoch {} after {after}, instead of offset {} of epoch {}",
             found.1, found.0, expected.1, expected.0
@@ -281,7 +313,7 @@ impl Others {
         let mut records = Vec::new();
         for &epoch in epochs {
             if epoch == log.0 {
-                records.extend(batch_of(log, &NoOpRecord {}.into()));
+                records.extend(self.cluster.batch_of(log, &[NoOpRecord {}.into()]));
             } else {
                 records.extend(control_batch(log.1, epoch, now(), &change));
             }
@@ -289,14 +321,6 @@ impl Others {
         }
         (records, log)
     }
-}
-
-/// Continues a log in its last epoch.
-pub(super) fn batch_of((epoch, offset): LogEnd, record: &MetadataRecord) -> Vec<u8> {
-    let (mut batch, mut value) = (BatchBuilder::new(offset, epoch), Vec::new());
-    record.encode(0, &mut value);
-    batch.record(now(), None, Some(&value));
-    batch.build()
 }
 
 impl Fetch {

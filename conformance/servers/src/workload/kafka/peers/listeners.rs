@@ -27,9 +27,6 @@ use crate::wire::METADATA_TOPIC;
 const FRAME_MAX: u32 = 1 << 16;
 const CONNECTIONS_MAX: usize = 256;
 
-/// No played snapshot is sent to its end.
-const SNAPSHOT_BYTES: i64 = 1 << 20;
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Body {
     Vote {
@@ -70,19 +67,28 @@ impl fmt::Display for Body {
     }
 }
 
-/// It holds up its connection until it has a response. Dropping it closes the connection.
+/// It holds up its connection until it has a response. Dropping it sends its `fallback`, or else closes the connection.
 pub(super) struct Request {
     /// The voter's id.
     pub(super) to: i32,
     pub(super) epoch: i32,
     pub(super) body: Body,
-    response: oneshot::Sender<Reply>,
+    pub(super) fallback: Option<Reply>,
+    response: Option<oneshot::Sender<Reply>>,
 }
 
 impl Request {
-    pub(super) fn respond(self, reply: Reply) {
-        // The connection only ends with the listeners.
-        _ = self.response.send(reply);
+    pub(super) fn respond(mut self, reply: Reply) {
+        self.fallback = Some(reply);
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        if let Some((response, reply)) = self.response.take().zip(self.fallback.take()) {
+            // The connection only ends with the listeners.
+            _ = response.send(reply);
+        }
     }
 }
 
@@ -178,7 +184,14 @@ impl Voter {
                     return Ok(Some(encode(&header, &body, Reply::new(0, epoch, -1))?));
                 }
                 let (response, reply) = oneshot::channel();
-                self.requests.send(Ok(Request { to: self.id, epoch, body: body.clone(), response })).await?;
+                let request = Request {
+                    to: self.id,
+                    epoch,
+                    body: body.clone(),
+                    fallback: None,
+                    response: Some(response),
+                };
+                self.requests.send(Ok(request)).await?;
                 let Ok(reply) = reply.await else { return Ok(None) };
                 encode(&header, &body, reply)?
             }
@@ -257,7 +270,7 @@ fn encode(header: &ApiHeader, body: &Body, reply: Reply) -> Result<Frame, Encode
                 index: 0,
                 error_code,
                 snapshot_id: SnapshotId { end_offset, epoch },
-                size: SNAPSHOT_BYTES,
+                size: reply.snapshot_bytes,
                 position,
                 unaligned_records: reply.fetched.records.unwrap_or_default(),
                 current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },

@@ -10,7 +10,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ApiRequest, ErrorCode, Uuid};
 
-use super::{Cluster, FAR};
+use super::Cluster;
 use crate::client::FETCH_BYTES;
 use crate::probe::{METADATA_LOG, position};
 use crate::wire::METADATA_TOPIC;
@@ -32,12 +32,19 @@ pub(super) struct Reply {
     pub(super) epoch: Option<i32>,
     pub(super) leader: Option<i32>,
     pub(super) is_granted: bool,
+    /// Its records are also the part of a snapshot.
     pub(super) fetched: Fetched,
+    pub(super) snapshot_bytes: i64,
 }
 
 impl Reply {
     pub(super) fn new(code: i16, epoch: i32, leader: i32) -> Self {
         Self { code, epoch: Some(epoch), leader: (leader >= 0).then_some(leader), ..Self::default() }
+    }
+
+    pub(super) fn committing(mut self, high_watermark: i64) -> Self {
+        self.fetched.high_watermark = high_watermark;
+        self
     }
 
     fn or_refusal(reply: Option<Self>, code: i16) -> Self {
@@ -78,7 +85,11 @@ replies! {
     VoteRequest => |it| Reply { is_granted: it.vote_granted, ..Reply::new(it.error_code, it.leader_epoch, it.leader_id) };
     BeginQuorumEpochRequest => |it| Reply::new(it.error_code, it.leader_epoch, it.leader_id);
     EndQuorumEpochRequest => |it| Reply::new(it.error_code, it.leader_epoch, it.leader_id);
-    FetchSnapshotRequest => |it| Reply::new(it.error_code, it.current_leader.leader_epoch, it.current_leader.leader_id);
+    FetchSnapshotRequest => |it| Reply {
+        fetched: Fetched { records: Some(it.unaligned_records), ..Fetched::default() },
+        snapshot_bytes: it.size,
+        ..Reply::new(it.error_code, it.current_leader.leader_epoch, it.current_leader.leader_id)
+    };
 }
 
 impl QuorumRequest for FetchRequest {
@@ -147,12 +158,11 @@ impl Cluster {
         }
     }
 
-    /// Asks for a snapshot that does not exist.
-    pub(super) fn fetch_snapshot(&self, replica: Replica, epoch: i32) -> FetchSnapshotRequest {
+    pub(super) fn fetch_snapshot(&self, replica: Replica, epoch: i32, id: LogEnd) -> FetchSnapshotRequest {
         use fetch_snapshot::request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
         let partitions = vec![PartitionSnapshot {
             current_leader_epoch: epoch,
-            snapshot_id: SnapshotId { end_offset: FAR, epoch: self.epoch },
+            snapshot_id: SnapshotId { end_offset: id.1, epoch: id.0 },
             replica_directory_id: replica.directory,
             ..Default::default()
         }];

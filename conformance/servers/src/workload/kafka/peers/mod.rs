@@ -4,14 +4,20 @@
 
 mod brokers;
 mod candidates;
+mod contents;
 mod followers;
+mod image;
 mod leaders;
 mod listeners;
 mod messages;
 mod others;
+mod rollbacks;
+mod snapshots;
 mod transactions;
+mod voter_changes;
 mod voter_sets;
 mod voters;
+mod waiting;
 
 use std::time::Duration;
 
@@ -38,10 +44,14 @@ const CANDIDATES: &str = "played-candidates";
 const LEADERS: &str = "played-leaders";
 const VOTERS: &str = "played-voters";
 const TRANSACTIONS: &str = "played-metadata-transactions";
+const SNAPSHOTS: &str = "played-snapshots";
+const ROLLBACKS: &str = "played-rollbacks";
+const VOTER_CHANGES: &str = "played-voter-changes";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 6] = [FOLLOWERS, CANDIDATES, LEADERS, VOTERS, TRANSACTIONS, VOTER_SETS];
+const ALONE: [&str; 9] =
+    [FOLLOWERS, CANDIDATES, LEADERS, VOTERS, TRANSACTIONS, SNAPSHOTS, ROLLBACKS, VOTER_CHANGES, VOTER_SETS];
 
 /// An offset beyond every log's end.
 const FAR: i64 = 1 << 40;
@@ -91,6 +101,7 @@ struct Peers<'a, 'n> {
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    nemesis.show("played peers");
     let mut client = kafka.client("peer");
     let record = |names: &[&str], completed: Completed| {
         let statuses = &kafka.shared.context.statuses;
@@ -129,16 +140,39 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
         Ok(()) => completed(peers.listen().await)?,
         Err(why) => Err(why),
     };
-    match listening {
-        Ok(mut others) => {
-            leaders::play(&mut others, nemesis).await?;
-            voters::play(&mut others, nemesis).await?;
-            record(&[LEADERS, VOTERS], Ok(()));
-            record(&[TRANSACTIONS], transactions::play(&mut others, nemesis).await?);
-            record(&[VOTER_SETS], voter_sets::play(&mut others, nemesis).await?);
+    let mut others = match listening {
+        Ok(others) => others,
+        Err(why) => {
+            record(&ALONE[2..], Err(why));
+            return Ok(());
         }
-        Err(why) => record(&[LEADERS, VOTERS, TRANSACTIONS, VOTER_SETS], Err(why)),
+    };
+    leaders::play(&mut others, nemesis).await?;
+    voters::play(&mut others, nemesis).await?;
+    record(&[LEADERS, VOTERS], Ok(()));
+    let played = transactions::play(&mut others, nemesis).await?;
+    record(&[TRANSACTIONS], played.clone());
+
+    let cluster = &others.cluster;
+    let needs = |has: bool, what: &str| if has { Ok(()) } else { Err(Reason::needs(what)) };
+    let is_dynamic =
+        needs(cluster.voters.len() == cluster.followers.len() + 1, "a quorum with kraft.version 1");
+    let takes_image =
+        played.and(needs(cluster.metadata_version().has_directories(), "metadata.version 3.7-IV2"));
+    if takes_image.is_ok() {
+        snapshots::play(&mut others, nemesis).await?;
+        rollbacks::play(&mut others, nemesis).await?;
     }
+    record(&[SNAPSHOTS, ROLLBACKS], takes_image.clone());
+    let can_change = is_dynamic.clone().and(takes_image);
+    if can_change.is_ok() {
+        voter_changes::play(&mut others, nemesis).await?;
+    }
+    record(&[VOTER_CHANGES], can_change);
+    if is_dynamic.is_ok() {
+        voter_sets::play(&mut others, nemesis).await?;
+    }
+    record(&[VOTER_SETS], is_dynamic);
     Ok(())
 }
 
@@ -259,8 +293,8 @@ impl Cluster {
 }
 
 /// An id that is not reserved, and that no node has.
-fn played_uuid(number: i32) -> Uuid {
-    Uuid((1 << 100) | u128::from(number.unsigned_abs()))
+const fn played_uuid(number: i32) -> Uuid {
+    Uuid((1 << 100) | number.unsigned_abs() as u128)
 }
 
 /// Kafka 4.3.1 fails to encode any refusal of FetchSnapshot, and responds with an unknown error instead.

@@ -33,6 +33,16 @@ pub(super) enum Miss {
     Wrong(Requirement, String),
 }
 
+impl Miss {
+    /// Says what came before.
+    pub(super) fn after(self, event: &str) -> Self {
+        match self {
+            Self::Late(why) => Self::Late(format!("{event}, and then {why}")),
+            wrong => wrong,
+        }
+    }
+}
+
 pub(super) type Attempt<T = ()> = Result<T, Miss>;
 
 pub(super) fn require(requirement: Requirement, holds: bool, found: impl Into<String>) -> Attempt {

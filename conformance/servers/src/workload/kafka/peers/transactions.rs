@@ -2,21 +2,18 @@
 //!
 //! Clients can hardly make a real controller write one. Each of these changes one default of the brokers.
 
-use std::time::Duration;
-
 use highwater_conformance_history::kafka::Op;
-use highwater_core::batch;
 use highwater_core::controller::{
-    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, MetadataRecord,
-    MetadataVersion, NoOpRecord,
+    AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, MetadataRecord, NoOpRecord,
 };
-use highwater_wire::ErrorCode;
 use tokio::time::{Instant, sleep};
 
-use super::followers::observer;
-use super::leaders::{Fetch, REPLICATES, batch_of};
+use super::contents::Contents;
+use super::image::setting;
+use super::leaders::{Fetch, REPLICATES};
 use super::messages::LogEnd;
 use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET, require};
+use super::snapshots::{PADDING, WRITING};
 use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::scripts::BROKER;
 use crate::workload::kafka::topic_settings::describe;
@@ -34,15 +31,15 @@ const ENDED: &str = "900000000002";
 const ABORTED: &str = "900000000003";
 const LEFT_OPEN: &str = "900000000004";
 
-/// So many records make a snapshot due in the middle of a transaction, if the drawn threshold is small.
-const PADDING: usize = 150;
+pub(super) const NOT_SET: &str = "not set";
 
-/// Time to write such a snapshot, which would lack the start of the transaction.
-const SNAPSHOT: Duration = Duration::from_millis(300);
+/// Changes the default that [`Others::await_value`] reads.
+pub(super) fn set(value: &str) -> MetadataRecord {
+    setting(BROKER, "", KEY, Some(value))
+}
 
 pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
-    let version = others.cluster.features.iter().find(|it| &*it.name == "metadata.version");
-    if !version.is_some_and(|it| MetadataVersion(it.min_supported_version).has_transactions()) {
+    if !others.cluster.metadata_version().has_transactions() {
         return Ok(Err("it needs metadata.version 3.6-IV1".into()));
     }
     let prepare = async |others: &mut Others| {
@@ -70,9 +67,9 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
     others.step(nemesis, IS_ATOMIC, "apply a committed record", apply).await?;
     let hold_back = async |others: &mut Others| {
         let fetch = others.commit_up_to((begun.0, begun.1 - 1)).await?;
-        // Some count the appended bytes towards a snapshot, and not the applied ones.
+        // A snapshot would now lack the start of the transaction. Some count the appended bytes towards one, and not the applied ones.
         others.append(fetch, &[others.epoch; PADDING], begun.1).await?;
-        sleep(SNAPSHOT).await;
+        sleep(WRITING).await;
         others.require_hidden(ENDED, "before its end").await
     };
     others.step(nemesis, IS_ATOMIC, "hold a transaction back", hold_back).await?;
@@ -105,15 +102,6 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
 impl Others {
     /// Returns where each part ends. None is committed.
     async fn send_transactions(&mut self, base: LogEnd) -> Attempt<[LogEnd; 4]> {
-        let set = |value: &str| {
-            let (key, value) = (KEY.to_owned(), Some(value.to_owned()));
-            MetadataRecord::from(ConfigRecord {
-                resource_type: BROKER,
-                resource_name: String::new(),
-                key,
-                value,
-            })
-        };
         let (begin, no_op) = (|| BeginTransactionRecord { name: None }.into(), || NoOpRecord {}.into());
         let (end, abort) = (EndTransactionRecord {}.into(), AbortTransactionRecord { reason: None }.into());
         let parts = [
@@ -126,7 +114,7 @@ impl Others {
         let (mut records, mut log) = self.batches(base, &[self.epoch]);
         let ends = parts.map(|part| {
             for record in part {
-                records.extend(batch_of(log, &record));
+                records.extend(self.cluster.batch_of(log, &[record]));
                 log.1 += 1;
             }
             log
@@ -137,30 +125,19 @@ impl Others {
 
     async fn commit_up_to(&mut self, (_, offset): LogEnd) -> Attempt<Fetch> {
         let fetch = self.lead(0).await?;
-        let mut reply = self.reply(ErrorCode::NONE);
-        reply.fetched.high_watermark = offset;
-        fetch.request.respond(reply);
-        self.fetch_from(REPLICATES, fetch.log, "a high watermark").await
+        self.append(fetch, &[], offset).await
     }
 
     /// Elects the node, and reads what it appends after `open`.
     async fn await_abort(&mut self, open: LogEnd) -> Attempt {
-        let ((_, end), began, mut log) = (self.elect().await?, Instant::now(), open);
+        let ((_, end), began, mut log) = (self.elect().await?, Instant::now(), Contents::after(open));
         while began.elapsed() < PROMPTLY {
-            let bytes = self.fetch_as(observer(0), log).await?.records.unwrap_or_default();
-            // A response may end within a batch.
-            for batch in batch::batches(&bytes).map_while(Result::ok) {
-                let records = batch.records().map_err(|error| Miss::Late(error.to_string()))?;
-                let mut values = records.map_while(Result::ok).filter_map(|it| it.value);
-                if values
-                    .any(|it| matches!(MetadataRecord::decode(it), Ok(MetadataRecord::AbortTransaction(_))))
-                {
-                    return Ok(());
-                }
-                log = (batch.header().leader_epoch, batch.header().end_offset());
+            self.read_on(&mut log).await?;
+            if log.metadata.iter().any(|it| matches!(it, MetadataRecord::AbortTransaction(_))) {
+                return Ok(());
             }
             // An earlier attempt's abort must be found before it is committed.
-            if log.1 >= end.1 {
+            if log.end.1 >= end.1 {
                 self.commit(end).await?;
             }
             sleep(QUIET / 4).await;
@@ -174,14 +151,14 @@ impl Others {
     }
 
     /// Waits for one of these, of which the first is right.
-    async fn await_value(&mut self, values: &[&str]) -> Attempt<String> {
+    pub(super) async fn await_value(&mut self, values: &[&str]) -> Attempt<String> {
         let (began, expected) = (Instant::now(), values[0]);
         loop {
-            match self.value().await.map_err(|failure| Miss::Late(failure.to_string()))? {
-                Some(found) if values.contains(&found.as_str()) => return Ok(found),
-                _ if began.elapsed() < PROMPTLY => sleep(QUIET).await,
+            let found = self.value().await.map_err(|failure| Miss::Late(failure.to_string()))?;
+            match found.as_deref().unwrap_or(NOT_SET) {
+                found if values.contains(&found) => return Ok(found.to_owned()),
+                _ if began.elapsed() < PROMPTLY => sleep(QUIET / 4).await,
                 found => {
-                    let found = found.as_deref().unwrap_or("not set");
                     return Err(Miss::Late(format!(
                         "its default of {KEY} is {found}, instead of {expected}"
                     )));

@@ -9,15 +9,15 @@ use highwater_core::quorum::ReplicaKey;
 use tokio::time::{sleep, timeout};
 
 use super::followers::observer;
-use super::leaders::REPLICATES;
+use super::leaders::{Fetch, REPLICATES};
 use super::messages::{LogEnd, Replica, pre};
 use super::others::{Attempt, Others, QUIET, require};
 use super::voters::grant;
 use super::{FAR, played_uuid};
 use crate::client::now;
-use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop};
+use crate::workload::{Nemesis, Requirement, Stop};
 
-const USES_LAST_SET: Requirement = (
+pub(super) const USES_LAST_SET: Requirement = (
     "kraft/voters/2",
     "that a node's voters are those of the last VotersRecord in its log, committed or not",
 );
@@ -32,17 +32,14 @@ const NEW_VOTER: i32 = 8_998;
 /// How long a removed voter gets to campaign. Kafka never does.
 const CAMPAIGN: Duration = Duration::from_secs(1);
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let old = others.cluster.voters.clone();
-    if old.len() != others.cluster.followers.len() + 1 {
-        return Ok(Err(Reason::needs("a quorum with kraft.version 1")));
-    }
     let new = others.with_other_majority();
     let append = async |others: &mut Others| Ok(others.lead_and_append().await?.log);
     let base = others.step(nemesis, REPLICATES, "append records", append).await?;
 
     let change = async |others: &mut Others| {
-        others.replace_tail(base, Some(&new)).await?;
+        others.replace_tail(base, &new).await?;
         others.require_majority_of(&new, "a change that is not committed").await
     };
     others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set", change).await?;
@@ -50,7 +47,7 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
     let has_kept = async |others: &mut Others| others.require_majority_of(&new, "a change and a crash").await;
     others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set after a crash", has_kept).await?;
     let revert = async |others: &mut Others| {
-        others.replace_tail(base, None).await?;
+        others.lead_from(base).await?;
         others.require_vote_for(new_voter(), "a candidate outside its voter set").await?;
         others.require_majority_of(&old, "the truncation of a change").await
     };
@@ -58,41 +55,54 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
         .step(nemesis, USES_LAST_SET, "win a majority of the voters before a truncated change", revert)
         .await?;
     let remove = async |others: &mut Others| others.remove_node(base).await;
-    others.step(nemesis, VOTES_OUTSIDE_SET, "vote after its removal", remove).await.map(Ok)
+    others.step(nemesis, VOTES_OUTSIDE_SET, "vote after its removal", remove).await
 }
 
-fn new_voter() -> Replica {
+pub(super) fn new_voter() -> Replica {
     Replica { id: NEW_VOTER, directory: played_uuid(NEW_VOTER) }
 }
 
 impl Others {
-    /// One voter more or less, whichever changes the size of a majority. A new voter shares the last one's address.
-    fn with_other_majority(&self) -> Vec<Voter> {
-        let (mut voters, last) = (self.cluster.voters.clone(), self.cluster.followers.last().map(|it| it.id));
-        let place = voters.iter().position(|it| Some(it.key.id.0) == last).unwrap_or_default();
+    /// The new voter shares the last one's address.
+    pub(super) fn new_entry(&self) -> Voter {
+        let key = ReplicaKey { id: NodeId(NEW_VOTER), directory: new_voter().directory };
+        Voter { key, ..self.cluster.voters[self.place_of_last()].clone() }
+    }
+
+    fn place_of_last(&self) -> usize {
+        let last = self.cluster.followers.last().map(|it| it.id);
+        self.cluster.voters.iter().position(|it| Some(it.key.id.0) == last).unwrap_or_default()
+    }
+
+    /// One voter more or less, whichever changes the size of a majority.
+    pub(super) fn with_other_majority(&self) -> Vec<Voter> {
+        let mut voters = self.cluster.voters.clone();
         if voters.len().is_multiple_of(2) {
-            voters.remove(place);
+            voters.remove(self.place_of_last());
         } else {
-            let key = ReplicaKey { id: NodeId(NEW_VOTER), directory: new_voter().directory };
-            voters.push(Voter { key, ..voters[place].clone() });
+            voters.push(self.new_entry());
         }
         voters
     }
 
-    /// A new leader truncates the node's log to `base`, and may send a voter set.
-    async fn replace_tail(&mut self, base: LogEnd, voters: Option<&[Voter]>) -> Attempt {
+    /// A new leader truncates the node's log to `base`, and sends a voter set.
+    async fn replace_tail(&mut self, base: LogEnd, voters: &[Voter]) -> Attempt {
         let fetch = self.lead_from(base).await?;
-        let Some(voters) = voters else { return Ok(()) };
+        self.append_voters(fetch, voters).await.map(drop)
+    }
+
+    pub(super) async fn append_voters(&mut self, fetch: Fetch, voters: &[Voter]) -> Attempt<Fetch> {
+        let base = fetch.log;
         // Kafka 4.3.1 never reads a VotersRecord at an offset that it has truncated (voters-unread-after-truncation).
         let padding = vec![self.epoch; (self.longest_log - base.1).clamp(1, 1000) as usize];
         let (mut records, (epoch, offset)) = self.batches(base, &padding);
         records.extend(control_batch(offset, epoch, now(), &[ControlRecord::Voters(voters.to_vec())]));
         fetch.request.respond(self.with_records(records));
-        self.fetch_from(REPLICATES, (epoch, offset + 1), "a VotersRecord").await.map(drop)
+        self.fetch_from(REPLICATES, (epoch, offset + 1), "a VotersRecord").await
     }
 
     /// The node needs a bare majority of these voters to lead, and commits nothing with less. It is one of them.
-    async fn require_majority_of(&mut self, voters: &[Voter], after: &str) -> Attempt {
+    pub(super) async fn require_majority_of(&mut self, voters: &[Voter], after: &str) -> Attempt {
         let needed = self.cluster.followers[..voters.len() / 2].to_vec();
         let too_few = format!("{} of {} voters, after {after}", needed.len(), voters.len());
         self.log_ends.clear();
@@ -105,9 +115,7 @@ impl Others {
 
         let mut removed = self.cluster.followers.clone();
         removed.retain(|it| voters.iter().all(|voter| voter.key.id.0 != it.id));
-        for replica in needed[1..].iter().chain(&removed) {
-            self.fetch_as(*replica, end).await?;
-        }
+        self.fetch_each(&[&needed[1..], &removed].concat(), end).await?;
         sleep(QUIET).await;
         let found = self.fetch_as(observer(0), end).await?.high_watermark;
         require(USES_LAST_SET, found <= tail.1, format!("committed a record with {too_few}"))
@@ -116,7 +124,7 @@ impl Others {
     async fn remove_node(&mut self, base: LogEnd) -> Attempt {
         let (mut voters, all) = (self.cluster.voters.clone(), self.cluster.followers.clone());
         voters.retain(|it| it.key.id.0 != self.cluster.leader.id);
-        self.replace_tail(base, Some(&voters)).await?;
+        self.replace_tail(base, &voters).await?;
         self.require_vote_for(all[0], "a candidate, after a removal of itself that is not committed").await?;
         let Ok(requests) = timeout(CAMPAIGN, self.candidacy(&all)).await else { return Ok(()) };
         let mut requests = requests?;

@@ -137,20 +137,13 @@ impl Others {
         for voter in &all {
             self.fetch_as(*voter, log_of(*voter)).await?;
         }
-        let (began, loyal) =
-            (Instant::now(), [&self.cluster.majority()[1..], &[0, 1].map(observer)].concat());
-        for replica in loyal.into_iter().cycle() {
-            if self.ask(self.cluster.fetch(replica, self.epoch, log_of(replica))).await?.code != 0 {
-                break;
-            }
-            if began.elapsed() > LONG {
-                return Err(Miss::Late(
-                    "it leads on, while only observers and a minority fetch (kraft/check-quorum/1)"
-                        .to_owned(),
-                ));
-            }
-            sleep(QUIET).await;
-        }
+        let loyal = [&self.cluster.majority()[1..], &[0, 1].map(observer)].concat();
+        self.fetch_until_resigned(
+            &loyal,
+            log_of,
+            "while only observers and a minority fetch (kraft/check-quorum/1)",
+        )
+        .await?;
         for request in self.one_each(&all, "EndQuorumEpoch", |body| matches!(body, Body::End { .. })).await? {
             let is_first =
                 matches!(&request.body, Body::End { successors } if successors.first() == Some(&ahead.id));
@@ -164,12 +157,28 @@ impl Others {
         Ok(())
     }
 
+    pub(super) async fn fetch_until_resigned(
+        &mut self,
+        replicas: &[Replica],
+        log_of: impl Fn(Replica) -> LogEnd,
+        when: &str,
+    ) -> Attempt {
+        let began = Instant::now();
+        while began.elapsed() < LONG {
+            for replica in replicas {
+                if self.ask(self.cluster.fetch(*replica, self.epoch, log_of(*replica))).await?.code != 0 {
+                    return Ok(());
+                }
+            }
+            sleep(QUIET).await;
+        }
+        Err(Miss::Late(format!("it leads on, {when}")))
+    }
+
     /// As in Figure 8 of the Raft paper, all voters get the tail of an earlier epoch first.
     async fn acknowledge(&mut self) -> Attempt {
         let (tail, end) = self.elect().await?;
-        for voter in self.all() {
-            self.fetch_as(voter, tail).await?;
-        }
+        self.fetch_each(&self.all(), tail).await?;
         sleep(QUIET).await;
         let found = self.fetch_as(observer(0), end).await?.high_watermark;
         let text = format!(
@@ -216,9 +225,11 @@ impl Others {
     }
 
     pub(super) async fn commit(&mut self, end: LogEnd) -> Attempt {
-        for voter in self.cluster.majority() {
-            self.fetch_as(voter, end).await?;
-        }
+        self.commit_with(&self.cluster.majority(), end).await
+    }
+
+    pub(super) async fn commit_with(&mut self, majority: &[Replica], end: LogEnd) -> Attempt {
+        self.fetch_each(majority, end).await?;
         self.observe("commit what a majority has", |found| found.high_watermark >= end.1).await.map(drop)
     }
 
@@ -260,6 +271,13 @@ impl Others {
 
     pub(super) async fn fetch_as(&mut self, replica: Replica, log: LogEnd) -> Attempt<Fetched> {
         Ok(self.tell(self.cluster.fetch(replica, self.epoch, log)).await?.fetched)
+    }
+
+    pub(super) async fn fetch_each(&mut self, replicas: &[Replica], log: LogEnd) -> Attempt {
+        for replica in replicas {
+            self.fetch_as(*replica, log).await?;
+        }
+        Ok(())
     }
 
     /// The leader of a new epoch resigns in favour of the node, so that no timeout is needed.

@@ -31,7 +31,7 @@ use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 /// The operations of IncrementalAlterConfigs.
 pub(in crate::workload::kafka) const SET: i8 = 0;
 pub(in crate::workload::kafka) const DELETE: i8 = 1;
-pub(super) const APPEND: i8 = 2;
+pub(in crate::workload::kafka) const APPEND: i8 = 2;
 pub(super) const SUBTRACT: i8 = 3;
 
 /// The types of ElectLeaders.

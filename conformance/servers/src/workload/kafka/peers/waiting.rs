@@ -1,0 +1,74 @@
+//! Requests whose responses wait for a commit. Each has its own connection, and the leader's log shows what it has done.
+
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::PATIENCE;
+use super::contents::Contents;
+use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET};
+use crate::workload::kafka::client::{Failure, check};
+
+pub(super) trait Change: ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static {}
+
+impl<R: ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static> Change for R {}
+
+/// Dropping it closes the connection.
+pub(super) struct Waiting {
+    pub(super) api: ApiKey,
+    task: JoinSet<Result<(), Failure>>,
+    result: Option<Result<(), Failure>>,
+}
+
+impl Waiting {
+    /// `None` while it has no response.
+    pub(super) fn result(&mut self) -> Option<&Result<(), Failure>> {
+        self.result = self.result.take().or_else(|| self.task.try_join_next().map(joined));
+        self.result.as_ref()
+    }
+
+    /// Waits for the response that is due after this event. Returns whether it is a success.
+    pub(super) async fn await_confirmation(mut self, event: &str) -> Attempt<bool> {
+        let late = |_| Miss::Late(format!("it did not respond to {:?} when {event}", self.api));
+        let result = timeout(PROMPTLY, self.task.join_next()).await.map_err(late)?;
+        Ok(matches!(result.map(joined).or(self.result), Some(Ok(()))))
+    }
+}
+
+fn joined<T>(result: Result<T, tokio::task::JoinError>) -> T {
+    result.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
+
+impl Others {
+    pub(super) fn begin_request<R: Change>(&mut self, request: R, code: fn(R::Response) -> i16) -> Waiting {
+        let (mut client, node, mut task) = (self.client.peer(), self.cluster.node, JoinSet::new());
+        task.spawn(async move { check(code(client.ask(node, request, i16::MAX, 2 * PATIENCE).await?)) });
+        Waiting { api: R::API_KEY, task, result: None }
+    }
+
+    /// Sends a request, and again while the controller is not active yet. Reads its log until that has the wanted record.
+    pub(super) async fn ask_until_appended<R: Change>(
+        &mut self,
+        request: R,
+        code: fn(R::Response) -> i16,
+        log: &mut Contents,
+        what: &str,
+        is_there: impl Fn(&Contents) -> bool,
+    ) -> Attempt<Waiting> {
+        let (began, mut waiting) = (Instant::now(), self.begin_request(request.clone(), code));
+        let lacks = format!("it appended no {what} for {:?}", R::API_KEY);
+        while began.elapsed() < PROMPTLY {
+            sleep(QUIET / 12).await;
+            self.read_on(log).await.map_err(|miss| miss.after(&lacks))?;
+            match waiting.result() {
+                _ if is_there(log) => return Ok(waiting),
+                Some(Err(failure)) if failure.is(ErrorCode::NOT_CONTROLLER) => {
+                    waiting = self.begin_request(request.clone(), code);
+                }
+                Some(Err(failure)) => return Err(Miss::Late(format!("{lacks}: {failure}"))),
+                _ => {}
+            }
+        }
+        Err(Miss::Late(lacks))
+    }
+}
