@@ -195,6 +195,9 @@ impl Script {
         let (highest, node) = (self.version.take().unwrap_or(R::HIGHEST), self.node.take());
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
+        let began = tokio::time::Instant::now();
+        let is_final =
+            |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
         loop {
             let response = match self.route(R::TO, node).await {
                 Ok(node) => {
@@ -213,7 +216,7 @@ impl Script {
             };
             let failure = match response.map(part) {
                 Ok(None) => return Err(wrong(&step, &"no entry", &"one entry")),
-                Ok(Some((code, part))) if code == expected || !is_temporary(code) => return Ok((code, part)),
+                Ok(Some((code, part))) if code == expected || is_final(code) => return Ok((code, part)),
                 Ok(Some((code, _))) => Failure::Code(code),
                 Err(failure) if failure.is_unsupported() => {
                     return Err(End::Unsupported(failure.to_string()));
@@ -256,6 +259,15 @@ impl Script {
             }
         }
     }
+}
+
+/// For this long a broker may not know of a topic that a script has used.
+const METADATA_LAG: Duration = Duration::from_secs(10);
+
+/// A broker forwards a deletion again if the controller changes, and the first may have succeeded. No retry helps then.
+fn is_deleted(api: ApiKey, code: ErrorCode) -> bool {
+    api == ApiKey::DeleteTopics
+        && matches!(code, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 pub(super) fn is_temporary(code: ErrorCode) -> bool {
