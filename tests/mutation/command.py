@@ -15,6 +15,7 @@ from typing import Any
 
 from . import ROOT, Failure, note
 from .build import Work
+from .coverage import build_instrumented, llvm_tool, report_coverage
 from .judge import KILLED, Judge, Result, Results
 from .listing import HALVES, Mutant, half, shuffled
 from .planted import bugs_of
@@ -24,7 +25,7 @@ from .sampled import build_servers, key
 from .server_judge import Run, ServerJudge
 from .subjects import REFERENCE, SERVERS, SUBJECTS, TIKV, Subject
 
-SERVER_OPTIONS = ("planted", "visible", "simulated", "or_real", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show")
+SERVER_OPTIONS = ("planted", "visible", "simulated", "or_real", "clusters", "parts", "launch", "suite_options", "limit", "profile", "reveal", "show", "coverage")
 # Twice the time that the default run may take.
 LIMIT_SECONDS = 600
 # How long a simulated cluster gets faults.
@@ -76,6 +77,7 @@ def parse() -> argparse.Namespace:
     mode("--build-only", action="store_true", help="judge nothing")
     mode("--report", action="store_true", help="print the stored results of the last build with today's labels")
     mode("--show", action="store_true", help="play the one mutant of --only on a server, with the suite's output and exit code")
+    mode("--coverage", action="store_true", help="list the code of a server that the run of --command never reaches")
     mode("--check", action="store_true", help="only check that the text of every planted bug is still in its file")
     arguments = parser.parse_args()
     if not SUBJECTS[arguments.subject].launch:
@@ -86,6 +88,8 @@ def parse() -> argparse.Namespace:
             parser.error("--simulated builds the suite with the mutants; remove --command and --launch")
     elif arguments.clusters or arguments.or_real:
         parser.error("--clusters and --or-real: add --simulated")
+    if arguments.coverage and not arguments.command:
+        parser.error("--coverage: name the highwater that runs the suite with --command")
     if arguments.show and len(arguments.only or []) != 1:
         parser.error("--show: name one mutant with --only")
     if arguments.seeds and arguments.subject != REFERENCE.name:
@@ -156,8 +160,10 @@ def sample_size(subject: Subject, arguments: argparse.Namespace) -> int | None:
 
 
 def judge_for(work: Work, subject: Subject, arguments: argparse.Namespace) -> Results:
-    if not subject.launch:
-        return Judge(work, subject, arguments.seed, arguments.schedules)
+    return server_judge(work, subject, arguments) if subject.launch else Judge(work, subject, arguments.seed, arguments.schedules)
+
+
+def server_judge(work: Work, subject: Subject, arguments: argparse.Namespace) -> ServerJudge:
     options = [f"--seed={arguments.seed}", *([f"--schedules={arguments.schedules}"] if arguments.schedules else [])]
     if arguments.simulated:
         options.append(f"--workload-time={CLUSTER_SECONDS * (arguments.clusters or subject.clusters)}s")
@@ -207,12 +213,25 @@ def score(arguments: argparse.Namespace) -> bool:
     return passed
 
 
+def cover(arguments: argparse.Namespace) -> None:
+    # The build and the run take many minutes, so a missing tool is reported first.
+    for tool in ("llvm-profdata", "llvm-cov"):
+        llvm_tool(tool)
+    work = Work(arguments.work.resolve() / "coverage", arguments.command.resolve())
+    if not (arguments.keep and work.servers.exists()):
+        build_instrumented(work)
+    report_coverage(server_judge(work, SUBJECTS[arguments.subject], arguments), arguments.files.split(","))
+
+
 def main() -> int:
     try:
         arguments = parse()
         if arguments.check:
             spans = [bug.span() for subject in SERVERS for bug in bugs_of(subject)]
             print(f"{len(spans)} planted bugs apply")
+            return 0
+        if arguments.coverage:
+            cover(arguments)
             return 0
         return 0 if score(arguments) else 1
     except InterruptedError:

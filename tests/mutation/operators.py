@@ -151,8 +151,8 @@ def changes(function: Node) -> Iterator[Change]:
 class Source:
     """A parsed file. Its mutants have no numbers yet."""
 
-    def __init__(self, parser: Any, file: str) -> None:
-        self.file, self.bytes = file, (ROOT / file).read_bytes()
+    def __init__(self, parser: Any, file: str, root: Path = ROOT) -> None:
+        self.file, self.bytes = file, (root / file).read_bytes()
         self.functions = list(functions(parser.parse(self.bytes).root_node))
 
     def span(self, node: Node) -> tuple[int, int]:

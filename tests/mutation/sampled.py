@@ -3,6 +3,7 @@
 import json
 import math
 import shutil
+from collections.abc import Iterable
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
@@ -58,9 +59,8 @@ def propose(folder: Path, sizes: dict[str, int]) -> list[Mutant]:
     return numbered(mutants)
 
 
-def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[str]) -> list[Mutant]:
-    """Builds the program, and returns the mutants in it. Adds the names of those that do not compile to `rejected`."""
-    tree = work.folder / "servers-tree"
+def copy_workspace(tree: Path, skipped: Iterable[str] = ()) -> None:
+    """Adds the package of the small program. The folders in `skipped` are left as they are."""
     own = {
         "Cargo.toml": (ROOT / "Cargo.toml").read_bytes().replace(b"\nmembers = [", b'\nmembers = ["mutated",', 1),
         "mutated/Cargo.toml": MANIFEST.encode(),
@@ -68,7 +68,13 @@ def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[s
     }
     for name, content in own.items():
         write(tree / name, content)
-    mirror(ROOT, tree, sources(ROOT) | set(own), (*own, *PACKAGES.values()))
+    mirror(ROOT, tree, sources(ROOT) | set(own), (*own, *skipped))
+
+
+def compile_in(work: Work, proposed: list[Mutant], profile: str, rejected: set[str]) -> list[Mutant]:
+    """Builds the program, and returns the mutants in it. Adds the names of those that do not compile to `rejected`."""
+    tree = work.folder / "servers-tree"
+    copy_workspace(tree, PACKAGES.values())
     package = "highwater" if work.has_suite else PACKAGE
     words = ["build", f"--package={package}"]
     # As in a shipped build, a mutant must do its damage rather than trip a check.
