@@ -21,9 +21,12 @@ mod process;
 pub mod proxy;
 #[cfg(target_os = "linux")]
 mod sock_diag;
+mod stall;
 mod tree;
 
 pub use guard::Scratch;
 pub use process::{Process, tail, tethered};
 pub use rustix::process::Signal;
+#[doc(hidden)]
+pub use stall::Stall;
 pub use tree::Tree;

@@ -74,7 +74,8 @@ impl Process {
     /// Any error from `waitid`.
     pub fn exited(&self) -> io::Result<Option<ExitStatus>> {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        Ok(waitid(WaitId::Pid(self.pid), options)?.map(|status| {
+        // During a stall its stops are reported too.
+        Ok(waitid(WaitId::Pid(self.pid), options)?.filter(|status| !status.trapped()).map(|status| {
             let code = status.exit_status().map(|code| code << 8);
             ExitStatus::from_raw(code.or(status.terminating_signal()).unwrap_or(0))
         }))

@@ -13,7 +13,7 @@ pub(crate) const MARKER: &str = "HIGHWATER_PROCESS";
 /// A command's process group, its descendants, and the processes that inherited its marker.
 #[derive(Debug, Clone)]
 pub struct Tree {
-    leader: i32,
+    pub(crate) leader: i32,
     /// When the leader started, in clock ticks. Older processes are skipped.
     started: u64,
     marker: String,
@@ -136,7 +136,7 @@ impl Tree {
         self.threads().filter_map(sleeps).collect()
     }
 
-    fn threads(&self) -> impl Iterator<Item = fs::DirEntry> {
+    pub(crate) fn threads(&self) -> impl Iterator<Item = fs::DirEntry> {
         let of = |member: Member| fs::read_dir(format!("/proc/{}/task", member.pid)).into_iter().flatten();
         self.members().into_iter().flat_map(of).flatten()
     }
