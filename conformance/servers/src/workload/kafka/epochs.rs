@@ -55,11 +55,14 @@ pub(super) fn start(kafka: &mut Kafka) {
 }
 
 async fn run(mut client: Client) {
-    for id in aged_ids(&client) {
-        let (mut epoch, goal) = (0, LAST_EPOCH - MARGIN);
-        while epoch < goal {
-            client.pause(60).await;
-            epoch = advance(&mut client, &id, epoch, goal).await.unwrap_or(epoch);
-        }
+    let ([one, other], rng) = (aged_ids(&client), client.rng.fork());
+    tokio::join!(age(Client::new(NAME, &client.shared, rng), one), age(client, other));
+}
+
+async fn age(mut client: Client, id: Str) {
+    let (mut epoch, goal) = (0, LAST_EPOCH - MARGIN);
+    while epoch < goal {
+        client.pause(60).await;
+        epoch = advance(&mut client, &id, epoch, goal).await.unwrap_or(epoch);
     }
 }

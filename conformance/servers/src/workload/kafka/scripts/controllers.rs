@@ -2,6 +2,7 @@
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
+use highwater_wire::messages::describe_quorum::response::PartitionData as Quorum;
 use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
 };
@@ -15,17 +16,22 @@ use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::topic_settings::describing;
 use crate::workload::scripts::{Stage, Step, eventually, sorted, wrong};
 
-const SETTING: &str = "flush.messages";
+pub(super) const SETTING: &str = "flush.messages";
 
 /// A client of one controller's listener.
-struct Admin {
+pub(super) struct Admin {
     s: Script,
     node: Node,
 }
 
 impl Admin {
     /// NOT_CONTROLLER is the response under test, so nothing is retried.
-    async fn gets<R: Request>(&mut self, step: &str, request: R, expected: ErrorCode) -> Step<R::Part> {
+    pub(super) async fn gets<R: Request>(
+        &mut self,
+        step: &str,
+        request: R,
+        expected: ErrorCode,
+    ) -> Step<R::Part> {
         let Some((code, part)) = self.s.once(self.node, request, LONG_MS).await? else {
             self.s.attempt.note_disconnection();
             return Err(wrong(step, &"no response", &"a response"));
@@ -33,7 +39,7 @@ impl Admin {
         same_code(R::API_KEY, step, code, expected).map(|()| part)
     }
 
-    async fn ok<R: Request>(&mut self, step: &str, request: R) -> Step<R::Part> {
+    pub(super) async fn ok<R: Request>(&mut self, step: &str, request: R) -> Step<R::Part> {
         self.gets(step, request, ErrorCode::NONE).await
     }
 
@@ -45,7 +51,7 @@ impl Admin {
     }
 
     /// `None` as long as the controller lacks the topic.
-    async fn setting(&mut self) -> Step<Option<String>> {
+    pub(super) async fn setting(&mut self) -> Step<Option<String>> {
         let request = describing(TOPIC, &self.s.name, Some(&[SETTING]));
         let described = self.s.once(self.node, request, LONG_MS).await?;
         Ok(described.and_then(|(_, mut it)| Some(it.configs.pop()?.value?.to_string())))
@@ -72,6 +78,24 @@ impl Admin {
     }
 }
 
+impl Script {
+    /// The quorum, with clients of its leader and of the standbys.
+    pub(super) async fn controllers(&mut self) -> Step<(Quorum, Admin, Vec<Admin>)> {
+        self.attempt.rely_on_leader();
+        let quorum = self.ok("the quorum", describe_quorum()).await?;
+        let mut admin = |id| {
+            let node =
+                self.client.node_of(id).filter(|it| self.client.shared.context.controllers.contains_key(it));
+            needs(node.is_some(), "port named controller")?;
+            Ok(Admin { s: self.at_controllers(), node: node.unwrap_or_default() })
+        };
+        let standbys =
+            quorum.current_voters.iter().map(|it| it.replica_id).filter(|id| *id != quorum.leader_id);
+        let (active, standbys) = (admin(quorum.leader_id)?, standbys.map(admin).collect::<Step<_>>()?);
+        Ok((quorum, active, standbys))
+    }
+}
+
 /// Each controller names the active one and describes settings. Only the active one changes anything, and the brokers follow.
 pub(super) async fn controller_listeners(s: &mut Script) -> Step {
     s.attempt.rely_on_leader();
@@ -79,24 +103,17 @@ pub(super) async fn controller_listeners(s: &mut Script) -> Step {
     let cluster_id = s.ok("the brokers", DescribeClusterRequest::default()).await?.cluster_id.to_string();
     for (count, stage) in (2..).zip([Stage::Healthy, Stage::Restarted]) {
         s.await_stage(stage).await?;
-        let quorum = s.ok("the quorum", describe_quorum()).await?;
+        let (quorum, mut active, mut standbys) = s.controllers().await?;
         let voters = sorted(quorum.current_voters.iter().map(|it| it.replica_id));
-        let (mut active, mut standbys) = (Vec::new(), Vec::new());
-        for &id in &voters {
-            let node = s.client.node_of(id).filter(|it| s.client.shared.context.controllers.contains_key(it));
-            needs(node.is_some(), "port named controller")?;
-            let mut admin = Admin { s: s.at_controllers(), node: node.unwrap_or_default() };
+        for admin in standbys.iter_mut().chain([&mut active]) {
             let expected = (cluster_id.clone(), quorum.leader_id, voters.clone());
             eventually!(s, "the cluster at a controller", admin.cluster().await?, expected.clone());
             admin.answer_without_changes().await?;
-            if id == quorum.leader_id { &mut active } else { &mut standbys }.push(admin);
         }
-        for admin in &mut active {
-            admin.ok("the active controller", describe_quorum()).await?;
-            admin.ok("the active controller", s.extend(count, None)).await?;
-            admin.ok("the active controller", s.alter(SET, SETTING, &count.to_string())).await?;
-        }
-        for admin in active.iter_mut().chain(&mut standbys) {
+        active.ok("the active controller", describe_quorum()).await?;
+        active.ok("the active controller", s.extend(count, None)).await?;
+        active.ok("the active controller", s.alter(SET, SETTING, &count.to_string())).await?;
+        for admin in standbys.iter_mut().chain([&mut active]) {
             eventually!(s, "a setting at a controller", admin.setting().await?, Some(count.to_string()));
         }
         for admin in &mut standbys {

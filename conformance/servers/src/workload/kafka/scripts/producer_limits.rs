@@ -12,7 +12,7 @@ use crate::workload::kafka::support::first_transactional_id;
 use crate::workload::scripts::{End, Stage, Step, same};
 
 /// How long a script uses up epochs. If it runs again, none were used up for it.
-const FIRST_AGEING: Duration = Duration::from_secs(3);
+const FIRST_AGEING: Duration = Duration::from_secs(10);
 const REPEATED_AGEING: Duration = Duration::from_secs(20);
 
 impl Script {

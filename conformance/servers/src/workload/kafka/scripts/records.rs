@@ -307,6 +307,16 @@ pub(super) async fn leader_epochs(s: &mut Script) -> Step {
             .await?;
         s.gets("another epoch", s.look_up(LATEST, epoch), code).await?;
         s.gets("another epoch", s.end_of(first, epoch), code).await?;
+        // A follower compares the epochs before it refuses what only a leader serves.
+        for id in s.replicas().await?.swap_remove(0) {
+            (s.node, s.version) = (s.client.node_of(id), Some(readers::FROM_FOLLOWERS - 1));
+            s.gets(
+                "another epoch at each replica",
+                s.fetch_at(Position { offset: 0, epoch: Some(epoch), bytes: 1 }),
+                code,
+            )
+            .await?;
+        }
     }
     let leader = s.partition.leader(&s.client).map(|(node, _)| node);
     for node in s.client.shared.context.nodes() {

@@ -111,6 +111,10 @@ requests! {
     DescribeLogDirsRequest, Any, 4, m::DescribeLogDirsResponse, first!();
     FindCoordinatorRequest, Any, 6, m::find_coordinator::response::Coordinator, first!(coordinators);
     AlterReplicaLogDirsRequest, Any, 2, m::alter_replica_log_dirs::response::AlterReplicaLogDirPartitionResult, first!(results.partitions);
+    EnvelopeRequest, Any, 0, m::EnvelopeResponse, first!();
+    AddRaftVoterRequest, Any, 0, m::AddRaftVoterResponse, first!();
+    RemoveRaftVoterRequest, Any, 0, m::RemoveRaftVoterResponse, first!();
+    UpdateRaftVoterRequest, Any, 0, m::UpdateRaftVoterResponse, first!();
 
     DescribeClientQuotasRequest, Any, 1, m::DescribeClientQuotasResponse, first!();
     AlterClientQuotasRequest, Any, 1, m::AlterClientQuotasResponse, |it| Some((any_error(0, it.entries.iter().map(|one| one.error_code)), it));

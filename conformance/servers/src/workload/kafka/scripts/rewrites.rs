@@ -5,7 +5,7 @@ use highwater_core::batch::{self, BatchBuilder, Codec};
 use highwater_wire::ErrorCode;
 
 use super::records::{FILLER, batch_from, batch_of, compressed, decode};
-use super::script::{HOUR_MS, Script};
+use super::script::{HOUR_MS, LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
@@ -196,4 +196,32 @@ pub(super) async fn garbled_neighbour(s: &mut Script) -> Step {
     let all = s.whole("a batch that does not decompress", both).await?.responses;
     let stored = all.iter().flat_map(|it| &it.partition_responses).map(|it| (it.index, it.error_code == 0));
     same("which of two compressed batches are stored", sorted(stored), vec![(0, false), (1, true)])
+}
+
+/// None of these adds a record, whatever its error is.
+pub(super) async fn unreadable_batches(s: &mut Script) -> Step {
+    /// Places in a batch: its format, and the low byte of its attributes.
+    const MAGIC: usize = 16;
+    const CODEC: usize = 22;
+    s.attempt.rely_on_leader();
+    let (node, id) = (s.client.any_node(), s.producer_id().await?);
+    s.create_replicas(&[node], &[]).await?;
+    let from = |sequence| batch_from(BatchBuilder::default().producer(id, 0, sequence), "k", &[now()]);
+    s.append(s.produce(from(0)), 0).await?;
+    let changed = |place: usize, value| {
+        let mut bytes = from(1);
+        bytes[place] = value;
+        batch::seal(&mut bytes);
+        bytes
+    };
+    let invalid = [
+        ("an unknown codec", changed(CODEC, 7)),
+        ("an unknown format", changed(MAGIC, 3)),
+        ("a second batch in an unknown format", [from(1), changed(MAGIC, 3)].concat()),
+    ];
+    for (step, bytes) in invalid {
+        let code = s.once(node, s.produce(bytes), LONG_MS).await?.map(|(code, _)| code);
+        same(&format!("whether a batch with {step} is accepted"), code == Some(ErrorCode::NONE), false)?;
+    }
+    s.append(s.produce(from(1)), 1).await
 }

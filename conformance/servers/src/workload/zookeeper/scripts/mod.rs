@@ -60,7 +60,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
         SESSIONS => words::{listed_sessions, counted_packets, reset_counts};
-        SESSIONS => words::{reported_settings};
+        SESSIONS => words::{reported_settings, trace_mask};
         SESSIONS => stability::{steady_servers};
     };
 

@@ -43,10 +43,10 @@ impl Script {
         loop {
             match ask_word(&self.context.addresses[&node], word).await {
                 Ok(answer) if answer.is_empty() || answer.contains("not in the whitelist") => {
-                    return Err(End::Unsupported(format!("the servers do not answer `{word}`")));
+                    return Err(End::Unsupported(format!("the servers do not answer `{word:.4}`")));
                 }
                 Ok(answer) if !answer.contains("not currently serving") => return Ok(answer),
-                other => self.attempt.retry(wrong(word, &other, &"an answer")).await?,
+                other => self.attempt.retry(wrong(&word[..4], &other, &"an answer")).await?,
             }
         }
     }
@@ -279,6 +279,20 @@ pub(super) async fn reported_settings(s: &mut Script) -> Step {
         if s.context.settings.contains_key(LOG_DIRECTORY) {
             same("whether conf has dataDir as dataLogDir", data.is_some() && data == log, false)?;
         }
+    }
+    Ok(())
+}
+
+/// Eight bytes follow `stmk`. The last mask is the default.
+pub(super) async fn trace_mask(s: &mut Script) -> Step {
+    let node = s.context.nodes()[0];
+    for (low_bytes, mask) in [("\0\x02", "2"), ("\x01\x32", "306")] {
+        same(
+            "the answer to stmk",
+            s.word(node, &format!("stmk\0\0\0\0\0\0{low_bytes}")).await?.trim(),
+            mask,
+        )?;
+        same("the answer to gtmk", s.word(node, "gtmk").await?.trim(), mask)?;
     }
     Ok(())
 }
