@@ -60,10 +60,19 @@ fn crash_that_could_lose_nothing_is_refused_with_the_cure() {
     }
 }
 
-/// The report of a workload that fails on one server whose flushes do nothing.
-fn without_flushes(launch: &str, flags: &str) -> String {
+const NO_FLUSH: &str = "int fsync(int file) { return 0; }";
+
+/// The flush begins at once, and nobody waits for it. Only a stalled disk leaves time for a power loss.
+const UNAWAITED_FLUSH: &str = "#include <pthread.h>
+    #include <sys/syscall.h>
+    #include <unistd.h>
+    static void *flush(void *file) { syscall(SYS_fsync, file); close((long) file); return 0; }
+    int fsync(int file) { pthread_t it; return pthread_create(&it, 0, flush, (void *) (long) dup(file)) || pthread_detach(it); }";
+
+/// The report of a workload that fails on one server with this `fsync`.
+fn with_flushes(fsync: &str, launch: &str, flags: &str) -> String {
     let home = scratch("home");
-    let source = "int fsync(int file) { return 0; } int fdatasync(int file) { return 0; }";
+    let source = &format!("{fsync} int fdatasync(int file) {{ return fsync(file); }}");
     let built =
         fed(Command::new("cc").args("-shared -fPIC -o lazy.so -x c -".split(' ')).current_dir(&home), source);
     assert!(built.status.success(), "{}", text(&built));
@@ -81,7 +90,7 @@ fn without_flushes(launch: &str, flags: &str) -> String {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_never_flushes_fails() {
     contains(
-        &without_flushes(REFERENCE, "--workload-time 1s"),
+        &with_flushes(NO_FLUSH, REFERENCE, "--workload-time 1s"),
         &["kill n1: a power loss", "clients/recovery/"],
     );
 }
@@ -89,5 +98,20 @@ fn slow_broker_that_never_flushes_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_never_flushes_fails() {
-    contains(&without_flushes(COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+    contains(&with_flushes(NO_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_does_not_await_its_flushes_fails() {
+    contains(
+        &with_flushes(UNAWAITED_FLUSH, REFERENCE, "--workload-time 1s"),
+        &["stall n1", "kill n1: a power loss", "clients/recovery/"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
+    contains(&with_flushes(UNAWAITED_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
 }

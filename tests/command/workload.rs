@@ -152,6 +152,13 @@ fn stored_history_with_transactions_holds_unless_its_commit_is_an_abort() {
 }
 
 #[test]
+fn stored_history_with_a_stalled_disk_is_read() {
+    let stored = include_str!("../formats/v12/histories/zookeeper.jsonl");
+    contains(stored, &[r#""action":"stall""#]);
+    contains(&text(&fed(&mut command(&["history", "-"]), stored)), &["holds"]);
+}
+
+#[test]
 fn history_that_is_empty_or_cut_off_does_not_pass() {
     for (input, code, message) in [
         ("", 2, "found no lines"),

@@ -124,6 +124,8 @@ pub enum Action {
     Release,
     /// From here on every replica is in sync, and no node acts on an outdated view.
     Recovered,
+    /// Holds the flushes of a node's files, until the fault's end.
+    Stall,
 }
 
 impl fmt::Display for Fault {

@@ -176,6 +176,7 @@ impl Lanes<'_> {
             Action::Start => (Mark::Restart, "starts"),
             Action::Wipe => (Mark::Restart, "starts with an empty disk"),
             Action::Pause => (Mark::Timeout, "is paused"),
+            Action::Stall => (Mark::Timeout, "cannot flush"),
             Action::Resume => (Mark::Plain, "resumes"),
             Action::Cut => (Mark::Expire, "cannot reach"),
             Action::Heal => (Mark::Plain, "reaches"),

@@ -21,7 +21,7 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_proxy::Messages;
 use highwater_supervisor::network::Network;
-use highwater_supervisor::{Process, Scratch, Signal};
+use highwater_supervisor::{Process, Scratch, Signal, Tree};
 
 use crate::faults::Injection;
 use crate::launch::file::{Method, PowerLoss};
@@ -204,6 +204,11 @@ impl Nodes {
     /// The pid of a node's first process, if it is running.
     pub(crate) fn pid(&self, id: i32) -> Option<u32> {
         self.processes.get(&self.server_of(id)).map(Process::id)
+    }
+
+    /// A node's processes, if it is running.
+    pub(crate) fn tree(&self, id: i32) -> Option<&Tree> {
+        self.processes.get(&self.server_of(id)).map(Process::tree)
     }
 
     /// A node's `{{dir}}`.

@@ -12,6 +12,7 @@
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
 mod deadline;
+mod disk;
 mod early_end;
 mod files;
 mod kafka;
@@ -262,6 +263,11 @@ trait Workload: Sized {
     /// Called on a healthy cluster. Waits for overdue work that no client waits for, and that the next fault could set going.
     async fn await_progress(&self, _: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop> {
         Ok(())
+    }
+
+    /// About how long the sequences take that only some clusters end with.
+    fn time_of_later_faults(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// Plays faults that only this protocol has, before the drawn ones. Leaves none in effect.

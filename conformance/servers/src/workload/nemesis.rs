@@ -11,7 +11,9 @@ use highwater_conformance_suite::targets::{self, Capability};
 use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::Reason;
 use super::deadline::{Deadline, Expiry, POLL};
+use super::disk::Disk;
 use super::files::{Files, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
@@ -199,7 +201,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     }
 
     /// Returns how many logs `change` has changed in all. The history says `what` they now do.
-    fn kill_during(
+    pub(super) fn kill_during(
         &mut self,
         nodes: &[Node],
         what: &str,
@@ -288,6 +290,16 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) fn resume(&mut self, nodes: &[Node]) -> Result<(), Stop> {
         let paused = nodes.iter().copied().filter(|node| self.paused.remove(node)).collect();
         self.apply(Action::Resume, paused, Injection::Resume)
+    }
+
+    /// Only the disk of a real process can stall, and only if it may be paused.
+    pub(super) fn disk(&self, node: Node) -> Result<Disk<T>, Reason> {
+        let processes = match &self.nodes {
+            Some(Servers::Launched(nodes)) if self.can(Capability::Pauses) => nodes.tree(node),
+            _ => None,
+        };
+        let processes = processes.ok_or_else(|| Reason::needs("a real process that can be paused"))?;
+        Ok(Disk { node, processes: processes.clone(), context: self.context.clone() })
     }
 
     pub(super) fn cut(&mut self, links: &[Link]) -> Result<(), Stop> {

@@ -51,8 +51,8 @@ pub(super) struct Round<'a> {
     pub(super) nodes: Option<u8>,
     /// How long faults are injected.
     pub(super) time: Duration,
-    /// See [`Context::slowdown`].
-    pub(super) slowdown: u32,
+    /// Whether real clusters run one at a time.
+    pub(super) is_alone: bool,
     pub(super) turns: Option<&'a Turns>,
 }
 
@@ -154,7 +154,7 @@ pub(super) fn play<W: Workload>(
         has_voter_changes: round.seed % 3 == 1,
         // These clusters have three or more nodes.
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
-        slowdown: round.slowdown,
+        slowdown: if round.is_alone { 2 } else { 1 },
     };
     let recorder = context.recorder.clone();
     let mut nemesis = Nemesis::new(
@@ -163,7 +163,7 @@ pub(super) fn play<W: Workload>(
         can,
         goes_on,
         observer,
-        Instant::now() + round.time + OVERTIME * round.slowdown,
+        Instant::now() + round.time + OVERTIME * context.slowdown,
     );
     let (mut inconclusive, mut was_overloaded) = (None, false);
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
@@ -236,7 +236,11 @@ async fn drive<W: Workload>(
     let began = Instant::now();
     workload.inject_own_faults(nemesis).await?;
     // These can take a JVM's whole time, and no other cluster plays the drawn sequences meanwhile.
-    let end = if round.slowdown > 1 { Instant::now() } else { began } + round.time;
+    let mut end = if round.is_alone { Instant::now() } else { began } + round.time;
+    // Real clusters that run at once should end at once.
+    if round.turns.is_some() && !round.is_alone {
+        end -= workload.time_of_later_faults().min(round.time / 5);
+    }
     schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, end).await?;
 
     nemesis.show("recovery and the last reads");

@@ -86,7 +86,7 @@ pub(super) fn run<W: Workload>(
         seed: request.seed,
         nodes: request.options.nodes,
         time: time.div_f64(in_turn),
-        slowdown: if is_cheap { 1 } else { 2 },
+        is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.

@@ -8,6 +8,7 @@ use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Pauses, Processes};
 use tokio::time::Instant;
 
+use super::disk::{Held, STALL_MAX};
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
@@ -76,7 +77,7 @@ pub(super) async fn run<W: Workload>(
             let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
             schedule.nemesis.show(&format!("{name}, {} s of faults left", (end - Instant::now()).as_secs()));
             // These record themselves, once they have got to their end.
-            if !matches!(sequence, Sequence::CleanRestart | Sequence::Own(_)) {
+            if !matches!(sequence, Sequence::CleanRestart | Sequence::StalledDisk | Sequence::Own(_)) {
                 statuses.record_sequence(name, None);
             }
             if sequence != Sequence::Messages
@@ -129,7 +130,14 @@ fn possible<W: Workload>(
     let (size, has_proxies, mut possible) = (nemesis.all().len(), nemesis.has_proxies(), Vec::new());
     for &(sequence, name, nodes, needs, weight) in SEQUENCES {
         let needs_proxies = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
-        if size >= nodes && needs.iter().all(|need| nemesis.can(*need)) && (has_proxies || !needs_proxies) {
+        if sequence == Sequence::StalledDisk
+            && let Err(why) = nemesis.disk(nemesis.all()[0])
+        {
+            statuses.record_sequence(name, Some(why));
+        } else if size >= nodes
+            && needs.iter().all(|need| nemesis.can(*need))
+            && (has_proxies || !needs_proxies)
+        {
             possible.push((sequence, name, weight));
         } else if needs_proxies {
             let need = format!("a cluster of at least {nodes} nodes that have proxies");
@@ -288,6 +296,35 @@ impl<W: Workload> Schedule<'_, '_, W> {
         let served =
             async || statuses.stalled_among(&workload.served_without(lost), since).map_or(Ok(()), Err);
         self.nemesis.require(requirement, &format!("the other nodes to serve without n{lost}"), served).await
+    }
+
+    /// No node is killed while it synchronises, since ZooKeeper 3.9.5 may not start again then.
+    async fn stall_disks(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+        self.await_health().await?;
+        let (workload, all) = (self.workload, self.nemesis.all());
+        let current = || workload.leaders().get(role).copied().unwrap_or(leader);
+        let (leader, time) = (current(), Duration::from_millis(self.rng.u64(300..700)));
+        let is_outage = all.len() < 3 || !self.nemesis.can(Links) || self.rng.u8(..3) == 0;
+        let (nodes, held) = if is_outage {
+            (all, Held::All)
+        } else {
+            (vec![self.any(&[leader, leader, follower])], Held::Logs)
+        };
+        let stalls =
+            Vec::from_iter(nodes.iter().filter_map(|node| self.nemesis.disk(*node).ok()?.stall(held)));
+        self.nemesis.sleep(time).await?;
+        if is_outage {
+            self.nemesis.kill(&nodes)?;
+        } else {
+            // The flush ends in another epoch, perhaps after a truncation. The election may have to wait for it.
+            self.nemesis.isolate(&[leader])?;
+            self.nemesis.wait_for(STALL_MAX * 3 / 5, async || current() != leader).await?;
+            self.nemesis.heal()?;
+            self.nemesis.sleep(time).await?;
+        }
+        let has_held = stalls.into_iter().any(|stall| stall.held() > 0);
+        self.statuses.record_sequence("stalled-disk", (!has_held).then(|| "no flush was held".into()));
+        if is_outage { Ok(()) } else { self.await_health().await }
     }
 
     /// Replaces the rules for messages.
@@ -492,6 +529,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.await_failover(&role, leader).await?;
                 }
             }
+            Sequence::StalledDisk => self.stall_disks(&role, leader, follower).await?,
             Sequence::NeededController => self.need_deposed_controller().await?,
             Sequence::Minority => self.isolate_minority(&role, leader).await?,
             // A clean shutdown waits for the quorum.

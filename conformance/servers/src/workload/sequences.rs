@@ -38,6 +38,8 @@ pub(super) enum Sequence {
     Outage,
     /// A node, or each of them, dies in the middle of a write to each log.
     TornWrite,
+    /// Nodes cannot flush, while they are killed or their leader changes.
+    StalledDisk,
     /// Random links are cut.
     Partition,
     /// The leader is cut off with as many nodes as are no quorum, and one of those may restart.
@@ -67,6 +69,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::LastReplica, "last-replica", 2, &[Processes], 1),
     (Sequence::Outage, "outage", 1, &[Processes], 1),
     (Sequence::TornWrite, "torn-write", 1, &[Processes], 1),
+    (Sequence::StalledDisk, "stalled-disk", 1, &[Processes], 3),
     (Sequence::Partition, "partition", 2, &[Links], 2),
     (Sequence::Minority, "minority", 4, &[Links], 1),
     (Sequence::CleanRestart, "clean-restart", 1, &[GracefulStop], 1),

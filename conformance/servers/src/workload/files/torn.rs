@@ -10,11 +10,13 @@ use highwater_core::batch::BatchHeader;
 use highwater_log::disk::join;
 
 use super::{Files, folders_with};
-use crate::log_names::{base_offset, place};
+use crate::log_names::{base_offset, place, zxid};
 
 /// The magic number and version of ZooKeeper's log, and the size of its header.
 const ZOOKEEPER_MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
 const ZOOKEEPER_HEADER: usize = 16;
+
+const SNAPSHOT_MAGIC: &[u8] = b"ZKSN\0\0\0\x02";
 
 /// A transaction follows its checksum and length, and ends with this byte.
 const TRANSACTION_HEADER: usize = 12;
@@ -30,6 +32,31 @@ pub(in crate::workload) fn tear(files: &dyn Files, rng: &mut Rng) -> io::Result<
         if let Some((position, torn)) = files.read(&path)?.and_then(|bytes| tear(&bytes, rng)) {
             files.write(&path, position as u64, &torn)?;
             count += 1;
+        }
+    }
+    Ok(count)
+}
+
+/// Leaves half a snapshot and an empty log file with these zxids. Returns how many of them it could leave.
+pub(in crate::workload) fn begin_zookeeper_files(
+    files: &dyn Files,
+    snapshot: i64,
+    log: i64,
+) -> io::Result<usize> {
+    let mut count = 0;
+    for (folder, names) in
+        folders_with(files, |name| zxid(name, "log.").or(zxid(name, "snapshot.")).is_some())
+    {
+        for (prefix, magic, new) in [("snapshot.", SNAPSHOT_MAGIC, snapshot), ("log.", ZOOKEEPER_MAGIC, log)]
+        {
+            let latest = names.iter().filter_map(|name| Some((zxid(name, prefix)?, name))).max();
+            if let Some((_, name)) = latest.filter(|(latest, _)| *latest < new as u64)
+                && let Some(bytes) = files.read(&join(&folder, name))?.filter(|it| it.starts_with(magic))
+            {
+                let written = if magic == SNAPSHOT_MAGIC { bytes.len() / 2 } else { 0 };
+                files.create(&join(&folder, &format!("{prefix}{new:x}")), &bytes[..written])?;
+                count += 1;
+            }
         }
     }
     Ok(count)

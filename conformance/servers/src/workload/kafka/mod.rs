@@ -46,6 +46,7 @@ mod voters;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
@@ -415,6 +416,11 @@ impl Workload for Kafka {
             // Without a quorum there is no response to wait for.
             drop(self.client("admin").ask(node, request, i16::MAX, client::TIMEOUT / 10).await);
         }
+    }
+
+    fn time_of_later_faults(&self) -> Duration {
+        let context = &self.shared.context;
+        if context.has_voter_changes && context.voters >= 3 { voters::TIME } else { Duration::ZERO }
     }
 
     async fn inject_own_faults(&self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

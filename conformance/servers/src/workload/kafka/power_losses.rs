@@ -12,6 +12,7 @@ use super::lookups::range;
 use super::producers::{Batch, produce};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::{Kafka, admin, batches};
+use crate::workload::disk::{Held, during_stall};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::FAILOVER;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
@@ -24,6 +25,9 @@ const SURVIVES: Requirement = (
 /// Only whole blocks are lost. So many records of the metadata log, and batches of a partition, fill more than one.
 const PADDING: usize = 100;
 const BATCHES: usize = 50;
+
+/// As one batch, the records of so many fill more than a block, also if they are compressed.
+const LARGE_BATCH: usize = 500;
 
 /// Kafka's sole voter commits just before it flushes.
 const FLUSHING: Duration = Duration::from_millis(200);
@@ -81,18 +85,29 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
         Ok(partition) => partition,
         Err(failure) => return Ok(Err(format!("a topic with flush.messages=1: {failure}").into())),
     };
+    let (what, controller) = (format!("a write to {partition}"), || lock(&kafka.shared.view).controller());
     let mut acknowledged = 0;
     for _ in 0..BATCHES {
-        let write = async || write(&mut client, &partition).await.map_err(|failure| failure.to_string());
-        acknowledged += nemesis.until(&format!("a write to {partition}"), write).await?;
+        acknowledged += nemesis.until(&what, async || write(&mut client, &partition, 1).await).await?;
     }
     kafka.await_health(nemesis).await?;
+    let disks = Vec::from_iter(nemesis.all().into_iter().filter_map(|node| nemesis.disk(node).ok()));
+    let write_stalled = async || {
+        let written =
+            async { write(&mut client, &partition, LARGE_BATCH).await.map(|count| acknowledged += count) };
+        during_stall(disks.clone(), Held::Logs, written).await
+    };
+    // If that write has not waited for its flush, the disks stall until the power is lost.
+    let mut early = None;
+    if !disks.is_empty() {
+        early = nemesis.until(&what, write_stalled).await?;
+        kafka.await_health(nemesis).await?;
+    }
     nemesis.sleep(FLUSHING).await?;
-
-    let controller = || lock(&kafka.shared.view).controller();
     nemesis.wait_for(TIMEOUT, async || controller().is_some()).await?;
     let former = controller().filter(|_| nemesis.voters() >= 3);
     nemesis.crash(&nemesis.all())?;
+    drop(early);
     // The quorum's followers must have flushed too, so one of them is to lead.
     if let Some(former) = former {
         nemesis.start(&nemesis.others(former))?;
@@ -138,10 +153,13 @@ async fn create(client: &mut Client) -> Result<Partition, Failure> {
     Ok(Partition::new(&topic.name, 0, id, 0, Policy::Nothing))
 }
 
-/// Returns the number of records.
-async fn write(client: &mut Client, partition: &Partition) -> Result<i64, Failure> {
-    let (node, epoch) = partition.known_leader(client)?;
-    let records = batches::draw(client, partition.policy);
+/// Writes the records of so many drawn batches as one, and returns their number.
+async fn write(client: &mut Client, partition: &Partition, draws: usize) -> Result<i64, String> {
+    let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
+    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
     let count = records.len() as i64;
-    produce(client, node, Batch::new(partition, records, epoch)).await.map(|()| count)
+    produce(client, node, Batch::new(partition, records, epoch))
+        .await
+        .map(|()| count)
+        .map_err(|failure| failure.to_string())
 }

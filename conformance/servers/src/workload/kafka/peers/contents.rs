@@ -2,15 +2,15 @@
 
 use std::error::Error;
 
-use highwater_core::batch::{self, ControlRecord, Voter};
-use highwater_core::controller::MetadataRecord;
+use highwater_core::batch::{self, ControlRecord, ControlRecordError, Record, Voter};
+use highwater_core::controller::{DecodeError, MetadataRecord};
 
 use super::followers::observer;
 use super::messages::LogEnd;
 use super::others::{Attempt, Miss, Others};
 use crate::workload::scripts::sorted;
 
-/// Records of types or versions that the suite does not know are passed over.
+/// Records of types that the suite does not know are passed over.
 #[derive(Default)]
 pub(super) struct Contents {
     pub(super) end: LogEnd,
@@ -27,18 +27,40 @@ impl Contents {
         Self { end, ..Self::default() }
     }
 
-    /// The bytes may end within a batch.
-    pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), Box<dyn Error>> {
+    /// The bytes may end within a batch. A record of a newer version is not `invalid`, and may be the one that is looked for.
+    pub(super) fn read(&mut self, bytes: &[u8], invalid: fn(&dyn Error) -> Miss) -> Attempt {
+        self.add_batches(bytes).map_err(|error| {
+            let is_newer = matches!(error.downcast_ref(), Some(DecodeError::UnknownVersion { .. }))
+                || matches!(error.downcast_ref(), Some(ControlRecordError::UnknownVersion { .. }));
+            match is_newer {
+                true => Miss::Unsupported(format!("the suite cannot read the node's records: {error}")),
+                false => invalid(&*error),
+            }
+        })
+    }
+
+    fn add_batches(&mut self, bytes: &[u8]) -> Result<(), Box<dyn Error>> {
         for batch in batch::batches(batch::whole(bytes)?) {
             let batch = batch?;
             for record in batch.records()? {
-                let record = record?;
-                match batch.header().is_control() {
-                    true => self.control.extend(ControlRecord::decode(&record)),
-                    false => self.metadata.extend(MetadataRecord::decode(record.value.unwrap_or_default())),
-                }
+                self.add(&record?, batch.header().is_control())?;
             }
             self.end = (batch.header().leader_epoch, batch.header().end_offset());
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, record: &Record<'_>, is_control: bool) -> Result<(), Box<dyn Error>> {
+        if is_control {
+            match ControlRecord::decode(record) {
+                Err(ControlRecordError::UnknownKind { .. }) => {}
+                decoded => self.control.push(decoded?),
+            }
+        } else {
+            match MetadataRecord::decode(record.value.unwrap_or_default()) {
+                Err(DecodeError::UnknownRecord { .. }) => {}
+                decoded => self.metadata.push(decoded?),
+            }
         }
         Ok(())
     }
@@ -56,6 +78,28 @@ impl Others {
     /// One fetch of an observer, which commits nothing.
     pub(super) async fn read_on(&mut self, log: &mut Contents) -> Attempt {
         let bytes = self.fetch_as(observer(0), log.end).await?.records.unwrap_or_default();
-        log.read(&bytes).map_err(|error| Miss::Late(format!("it sent an invalid batch: {error}")))
+        log.read(&bytes, |error| Miss::Late(format!("it sent an invalid batch: {error}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NO_OP: u8 = 20;
+
+    /// The value is a frame version, a type, a version and the fields.
+    fn records_in(value: &[u8]) -> Attempt<usize> {
+        let (mut batch, mut contents) = (batch::BatchBuilder::new(0, 1), Contents::default());
+        batch.record(0, None, Some(value));
+        contents.read(&batch.build(), |error| Miss::Late(error.to_string())).map(|()| contents.metadata.len())
+    }
+
+    #[test]
+    fn only_an_unknown_type_is_passed_over() {
+        assert!(matches!(records_in(&[1, NO_OP, 0, 0]), Ok(1)));
+        assert!(matches!(records_in(&[1, 120, 0, 0]), Ok(0)));
+        assert!(matches!(records_in(&[1, NO_OP, 9, 0]), Err(Miss::Unsupported(_))));
+        assert!(matches!(records_in(&[1, NO_OP, 0]), Err(Miss::Late(_))));
     }
 }

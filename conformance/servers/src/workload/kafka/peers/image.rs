@@ -3,8 +3,9 @@
 use highwater_core::NodeId;
 use highwater_core::batch::{BatchBuilder, ControlRecord, Voter, control_batch};
 use highwater_core::controller::{
-    ConfigRecord, Endpoint, FeatureLevelRecord, MetadataRecord, MetadataVersion, NO_LEADER, PartitionRecord,
-    ProducerIdsRecord, RegisterBrokerRecord, SupportedFeature, TopicRecord,
+    ConfigRecord, Endpoint, FeatureLevelRecord, FenceBrokerRecord, MetadataRecord, MetadataVersion,
+    NO_LEADER, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
+    SupportedFeature, TopicRecord, UnfenceBrokerRecord,
 };
 use highwater_wire::Uuid;
 
@@ -37,6 +38,8 @@ pub(super) const COMPACTED: Topic = ("played-compacted", played_uuid(2));
 
 /// One partition is being moved after an unclean election, and the other has no leader.
 const DEGRADED: Topic = ("played-degraded", played_uuid(3));
+
+pub(super) const ELIGIBLE_LEADERS: &str = "eligible.leader.replicas.version";
 
 pub(super) const RETENTION: &str = "retention.ms";
 pub(super) const POLICY: &str = "cleanup.policy";
@@ -85,6 +88,7 @@ pub(super) fn normalized(mut record: MetadataRecord) -> MetadataRecord {
             it.features.sort();
             it.cordoned_directories.take_if(|all| all.is_empty());
         }
+        MetadataRecord::RegisterController(it) => it.features.sort(),
         MetadataRecord::ProducerIds(it) => (it.broker, it.broker_epoch) = (NodeId(-1), -1),
         _ => {}
     }
@@ -107,7 +111,8 @@ impl Cluster {
         features.sort_by_key(|name| *name != MetadataVersion::FEATURE);
         let feature =
             |name: &str| FeatureLevelRecord { name: name.to_owned(), level: self.level(name) }.into();
-        let brokers = [&ACTIVE[..], &FENCED, &[STOPPING]].concat().into_iter().map(|id| self.broker(id));
+        let brokers =
+            [&ACTIVE[..], &FENCED, &[STOPPING]].concat().into_iter().map(|id| self.broker(id).into());
 
         let moving = PartitionRecord {
             isr: nodes(&[ACTIVE[0]]),
@@ -118,7 +123,7 @@ impl Cluster {
         };
         let mut offline = PartitionRecord { partition: 1, leader: NO_LEADER, ..partition(DEGRADED, &FENCED) };
         offline.isr.truncate(1);
-        if self.level("eligible.leader.replicas.version") > 0 {
+        if self.level(ELIGIBLE_LEADERS) > 0 {
             (offline.elr, offline.last_known_elr) =
                 (Some(offline.isr.split_off(0)), Some(nodes(&FENCED[1..])));
         }
@@ -138,14 +143,38 @@ impl Cluster {
         features.into_iter().map(feature).chain(brokers).chain(rest).collect()
     }
 
-    fn broker(&self, id: i32) -> MetadataRecord {
+    /// Records that the cluster's own controllers may never write, and what a snapshot makes of them.
+    pub(super) fn rare_records(&self) -> [Vec<MetadataRecord>; 2] {
+        let [leaving, joining, controller] = [1, 2, 3].map(|place| STOPPING + place);
+        let broker = |id, fenced| MetadataRecord::from(RegisterBrokerRecord { fenced, ..self.broker(id) });
+        let RegisterBrokerRecord {
+            broker: controller, incarnation, endpoints, features, broker_epoch, ..
+        } = self.broker(controller);
+        let controller = MetadataRecord::from(RegisterControllerRecord {
+            controller,
+            incarnation,
+            is_ready_to_migrate: false,
+            endpoints,
+            features,
+        });
+        let written = vec![
+            broker(leaving, false),
+            broker(joining, true),
+            FenceBrokerRecord { broker: NodeId(leaving), broker_epoch }.into(),
+            UnfenceBrokerRecord { broker: NodeId(joining), broker_epoch }.into(),
+            controller.clone(),
+        ];
+        [written, vec![broker(leaving, true), broker(joining, false), controller]]
+    }
+
+    fn broker(&self, id: i32) -> RegisterBrokerRecord {
         let features = self.features.iter().map(|it| SupportedFeature {
             name: it.name.to_string(),
             lowest: it.min_supported_version,
             highest: it.max_supported_version,
         });
         let (name, host) = (self.listener.name.to_string(), self.listener.host.to_string());
-        MetadataRecord::from(RegisterBrokerRecord {
+        RegisterBrokerRecord {
             broker: NodeId(id),
             is_migrating: false,
             incarnation: played_uuid(id),
@@ -157,7 +186,7 @@ impl Cluster {
             in_controlled_shutdown: id == STOPPING,
             directories: vec![played_uuid(id)],
             cordoned_directories: None,
-        })
+        }
     }
 
     /// The file of a snapshot with the [image](Self::image) and `more`. A static quorum has no `voters`.

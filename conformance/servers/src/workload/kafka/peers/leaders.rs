@@ -9,12 +9,13 @@ use highwater_wire::messages::fetch::response::{EpochEndOffset, SnapshotId};
 use highwater_wire::{ErrorCode, Uuid};
 use tokio::time::sleep;
 
+use super::Halt;
 use super::candidates::ADOPTS_EPOCH;
 use super::listeners::{Body, Request};
 use super::messages::{LogEnd, Reply};
 use super::others::{Attempt, Miss, Others, QUIET, require};
 use crate::client::now;
-use crate::workload::{Nemesis, Requirement, Stop};
+use crate::workload::{Nemesis, Requirement};
 
 pub(super) const REPLICATES: Requirement = (
     "kraft/fetch/3",
@@ -26,7 +27,8 @@ const DROPS_LATER_EPOCHS: Requirement =
     ("kraft/fetch/6", "that a follower drops the batches of a later epoch than that of its fetch");
 const COMMITS_VERIFIED: Requirement =
     ("kraft/commit/5", "that a follower takes a high watermark only as far as its log is verified");
-const FLUSHES: Requirement = ("kraft/flush/1", "that a follower flushes records before it acknowledges them");
+pub(super) const FLUSHES: Requirement =
+    ("kraft/flush/1", "that a follower flushes records before it acknowledges them");
 pub(super) const FETCHES_SNAPSHOTS: Requirement =
     ("kraft/snapshot/1", "that a follower fetches the snapshot that its leader names, part by part");
 
@@ -40,7 +42,7 @@ pub(super) struct Fetch {
     high_watermark: Option<i64>,
 }
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     others.step(nemesis, REPLICATES, "append whole batches", Others::send_batches).await?;
     others.step(nemesis, CORRELATES, "ignore deposed leaders", Others::respond_late).await?;
     others.step(nemesis, ADOPTS_EPOCH, "follow the leader that an error names", Others::redirect).await?;

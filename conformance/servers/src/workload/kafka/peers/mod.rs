@@ -4,7 +4,9 @@
 
 mod brokers;
 mod candidates;
+mod classic_isr;
 mod contents;
+mod flushes;
 mod followers;
 mod image;
 mod leaders;
@@ -46,12 +48,25 @@ const VOTERS: &str = "played-voters";
 const TRANSACTIONS: &str = "played-metadata-transactions";
 const SNAPSHOTS: &str = "played-snapshots";
 const ROLLBACKS: &str = "played-rollbacks";
+const CLASSIC_ISR: &str = "played-isr-without-elr";
+const STALLS: &str = "played-stalls";
 const VOTER_CHANGES: &str = "played-voter-changes";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 9] =
-    [FOLLOWERS, CANDIDATES, LEADERS, VOTERS, TRANSACTIONS, SNAPSHOTS, ROLLBACKS, VOTER_CHANGES, VOTER_SETS];
+const ALONE: [&str; 11] = [
+    FOLLOWERS,
+    CANDIDATES,
+    LEADERS,
+    VOTERS,
+    TRANSACTIONS,
+    SNAPSHOTS,
+    ROLLBACKS,
+    CLASSIC_ISR,
+    STALLS,
+    VOTER_CHANGES,
+    VOTER_SETS,
+];
 
 /// An offset beyond every log's end.
 const FAR: i64 = 1 << 40;
@@ -136,17 +151,20 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     };
     let played = completed(played)?;
     record(&[CANDIDATES], played.clone());
-    let listening = match played {
-        Ok(()) => completed(peers.listen().await)?,
-        Err(why) => Err(why),
+    let played = match played {
+        Ok(()) => completed(respond_to_node(peers, record).await)?,
+        left_out => left_out,
     };
-    let mut others = match listening {
-        Ok(others) => others,
-        Err(why) => {
-            record(&ALONE[2..], Err(why));
-            return Ok(());
-        }
-    };
+    if played.is_err() {
+        // Those that have been played stay so.
+        record(&ALONE[2..], played);
+    }
+    Ok(())
+}
+
+/// The sequences in which the suite listens in place of the other voters.
+async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Completed)) -> Result<(), Halt> {
+    let (mut others, nemesis) = (peers.listen().await?, peers.nemesis);
     leaders::play(&mut others, nemesis).await?;
     voters::play(&mut others, nemesis).await?;
     record(&[LEADERS, VOTERS], Ok(()));
@@ -162,8 +180,14 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     if takes_image.is_ok() {
         snapshots::play(&mut others, nemesis).await?;
         rollbacks::play(&mut others, nemesis).await?;
+        classic_isr::play(&mut others, nemesis).await?;
     }
-    record(&[SNAPSHOTS, ROLLBACKS], takes_image.clone());
+    record(&[SNAPSHOTS, ROLLBACKS, CLASSIC_ISR], takes_image.clone());
+    let can_stall = nemesis.disk(others.cluster.node).and(takes_image.clone());
+    if can_stall.is_ok() {
+        flushes::play(&mut others, nemesis).await?;
+    }
+    record(&[STALLS], can_stall);
     let can_change = is_dynamic.clone().and(takes_image);
     if can_change.is_ok() {
         voter_changes::play(&mut others, nemesis).await?;

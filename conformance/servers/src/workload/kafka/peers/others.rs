@@ -14,6 +14,7 @@ use super::listeners::{Body, Listeners, Request};
 use super::messages::{LogEnd, QuorumRequest, Replica, Reply};
 use super::{Cluster, Halt, PATIENCE, Peers, violated};
 use crate::features::api_versions;
+use crate::workload::disk::Disk;
 use crate::workload::kafka::client::{Client, TIMEOUT};
 use crate::workload::{Nemesis, Requirement, Stop};
 
@@ -31,6 +32,8 @@ pub(super) enum Miss {
     /// A timer may be the cause, so it counts only if no attempt gets through.
     Late(String),
     Wrong(Requirement, String),
+    /// The node may be right, but the suite cannot tell.
+    Unsupported(String),
 }
 
 impl Miss {
@@ -38,7 +41,7 @@ impl Miss {
     pub(super) fn after(self, event: &str) -> Self {
         match self {
             Self::Late(why) => Self::Late(format!("{event}, and then {why}")),
-            wrong => wrong,
+            other => other,
         }
     }
 }
@@ -60,6 +63,8 @@ pub(super) struct Others {
     pub(super) log_ends: Vec<LogEnd>,
     /// The highest offset that the node has fetched from.
     pub(super) longest_log: i64,
+    /// The node's, during a step.
+    pub(super) disk: Option<Disk<Op>>,
     started: Instant,
 }
 
@@ -87,8 +92,17 @@ impl Peers<'_, '_> {
             Halt::LeftOut(format!("the suite cannot listen in place of the voters: {error}"))
         })?;
         let (epoch, log_ends, started) = (cluster.epoch, Vec::new(), self.started);
-        let mut others =
-            Others { cluster, client, listeners, epoch, leader: None, log_ends, longest_log: 0, started };
+        let mut others = Others {
+            cluster,
+            client,
+            listeners,
+            epoch,
+            leader: None,
+            log_ends,
+            longest_log: 0,
+            disk: None,
+            started,
+        };
         let state = others.step(self.nemesis, ADOPTS_EPOCH, "name its epoch", Others::state).await?;
         others.epoch = state.epoch.unwrap_or(epoch) + STRIDE;
         self.ask(self.cluster.end(self.cluster.followers[0], others.epoch)).await?;
@@ -124,16 +138,18 @@ impl Others {
         requirement: Requirement,
         what: &str,
         attempt: impl AsyncFn(&mut Self) -> Attempt<T>,
-    ) -> Result<T, Stop> {
+    ) -> Result<T, Halt> {
         if self.started.elapsed() > UPTIME_MAX {
             self.restart(nemesis)?;
         }
         let node = self.cluster.node;
+        self.disk = nemesis.disk(node).ok();
         let is_decided = async || {
             self.log_ends.clear();
             match attempt(self).await {
                 Ok(result) => Ok(Ok(result)),
-                Err(Miss::Wrong(requirement, found)) => Ok(Err(violated(node, requirement, &found))),
+                Err(Miss::Wrong(requirement, found)) => Ok(Err(violated(node, requirement, &found).into())),
+                Err(Miss::Unsupported(why)) => Ok(Err(Halt::LeftOut(why))),
                 Err(Miss::Late(why)) => Err(why),
             }
         };

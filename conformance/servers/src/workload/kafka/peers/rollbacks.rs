@@ -8,6 +8,7 @@ use highwater_wire::messages::alter_partition::request::{BrokerState, PartitionD
 use highwater_wire::messages::alter_partition_reassignments::request::{
     ReassignablePartition, ReassignableTopic,
 };
+use highwater_wire::messages::controller_registration::request::{Feature, Listener};
 use highwater_wire::messages::create_partitions::request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -15,10 +16,10 @@ use highwater_wire::messages::create_topics::request::{CreatableReplicaAssignmen
 use highwater_wire::messages::delete_topics::request::DeleteTopicState;
 use highwater_wire::messages::{
     AllocateProducerIdsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
-    AlterPartitionResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteTopicsRequest, UnregisterBrokerRequest,
+    AlterPartitionResponse, BrokerHeartbeatRequest, BrokerRegistrationRequest, ControllerRegistrationRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, UnregisterBrokerRequest,
 };
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 
 use super::contents::Contents;
 use super::followers::NEW_BROKER;
@@ -29,11 +30,11 @@ use super::image::{
 use super::messages::LogEnd;
 use super::others::{Attempt, Others, require};
 use super::waiting::{Change, Waiting};
-use super::{FAR, PATIENCE, played_uuid};
+use super::{FAR, Halt, PATIENCE, played_uuid};
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::scripts::{APPEND, DELETE, Request};
 use crate::workload::kafka::topic_settings::altering;
-use crate::workload::{Nemesis, Requirement, Stop};
+use crate::workload::{Nemesis, Requirement};
 
 const UNDOES: Requirement =
     ("controller/log/2", "that a controller's metadata is that of its log, also after a truncation");
@@ -42,7 +43,7 @@ pub(super) const AWAITS_COMMIT: Requirement =
 
 const TIMEOUT_MS: i32 = PATIENCE.as_millis() as i32;
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     let attempt = async |others: &mut Others| {
         others.install(&[]).await?;
         // Undoing a change could restore what undoing a later removal has missed, so the removals first come alone.
@@ -53,6 +54,7 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
             if has_changes {
                 epoch.change_partitions().await?;
                 epoch.change_others().await?;
+                epoch.register_controller().await?;
             }
             if has_removals {
                 epoch.remove().await?;
@@ -80,8 +82,17 @@ fn code_of<R: Request>(response: R::Response) -> i16 {
 impl Others {
     /// Asks until the controller is active, and has appended the registration of a broker's new process.
     pub(super) async fn register_broker(&mut self, log: &mut Contents) -> Attempt<Waiting> {
+        self.register_broker_in(None, log).await
+    }
+
+    pub(super) async fn register_broker_in(
+        &mut self,
+        rack: Option<Str>,
+        log: &mut Contents,
+    ) -> Attempt<Waiting> {
         let incarnation_id = played_uuid(self.epoch);
-        let request = BrokerRegistrationRequest { incarnation_id, ..self.cluster.registration(NEW_BROKER) };
+        let request =
+            BrokerRegistrationRequest { incarnation_id, rack, ..self.cluster.registration(NEW_BROKER) };
         let is_wanted =
             |it: &Record| matches!(it, Record::RegisterBroker(it) if it.incarnation == incarnation_id);
         let has_it = |log: &Contents| log.metadata.iter().any(is_wanted);
@@ -166,6 +177,32 @@ impl Epoch<'_> {
         let request = AllocateProducerIdsRequest { broker_id: ACTIVE[0], broker_epoch: BROKER_EPOCH };
         let is_new = |it: &Record| matches!(it, Record::ProducerIds(it) if it.next > NEXT_PRODUCER_ID);
         self.decide("block of unused producer ids", request, |it| it.error_code, is_new).await
+    }
+
+    /// A controller repeats this until it sees the record, so the response need not wait for the commit.
+    async fn register_controller(&mut self) -> Attempt {
+        let (cluster, incarnation_id) = (&self.others.cluster, played_uuid(self.others.epoch));
+        let (name, host, port) =
+            (cluster.listener.name.clone(), cluster.listener.host.clone(), cluster.listener.port);
+        let request = ControllerRegistrationRequest {
+            controller_id: NEW_BROKER,
+            incarnation_id,
+            zk_migration_ready: false,
+            listeners: vec![Listener { name, host, port, security_protocol: 0 }],
+            features: vec![Feature {
+                name: "played".into(),
+                min_supported_version: 1,
+                max_supported_version: 2,
+            }],
+        };
+        let is_whole = |it: &Record| {
+            matches!(it, Record::RegisterController(it) if it.incarnation == incarnation_id
+                && it.endpoints.iter().map(|it| it.port).eq([port])
+                && it.features.iter().map(|it| (it.lowest, it.highest)).eq([(1, 2)]))
+        };
+        self.decide("registration of a controller", request, |it| it.error_code, is_whole).await?;
+        self.waiting.retain(|it| it.api != ApiKey::ControllerRegistration);
+        Ok(())
     }
 
     async fn remove(&mut self) -> Attempt {

@@ -7,7 +7,6 @@ use highwater_core::batch::{ControlRecord, Voter};
 use highwater_core::controller::{BeginTransactionRecord, MetadataRecord};
 use tokio::time::{Instant, sleep};
 
-use super::FAR;
 use super::contents::{Contents, ids};
 use super::followers::observer;
 use super::image::normalized;
@@ -16,7 +15,8 @@ use super::listeners::Body;
 use super::messages::LogEnd;
 use super::others::{Attempt, Miss, Others, PROMPTLY, require};
 use super::transactions::{NOT_SET, set};
-use crate::workload::{Nemesis, Reason, Requirement, Stop};
+use super::{FAR, Halt};
+use crate::workload::{Nemesis, Reason, Requirement};
 
 const IS_COMMITTED: Requirement = ("kraft/snapshot/2", "that a snapshot holds only what is committed");
 const KEEPS_EPOCH: Requirement =
@@ -42,7 +42,7 @@ pub(super) const PADDING: usize = 150;
 /// Time to write such a snapshot.
 pub(super) const WRITING: Duration = Duration::from_millis(300);
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     others.step(nemesis, REPLACES, "replace its metadata with a snapshot", Others::replace_metadata).await?;
     others.step(nemesis, KEEPS_EPOCH, "vote and campaign with only a snapshot", Others::compare_logs).await?;
     let id =
@@ -114,7 +114,8 @@ impl Others {
         let fetch = self.install(&[]).await?;
         let installed = fetch.log;
         let fetch = self.append(fetch, &[self.epoch], -1).await?;
-        let fetch = self.append_records(fetch, &[set(IN_LOG)], -1).await?;
+        let [written, kept] = self.cluster.rare_records().map(|all| [all, vec![set(IN_LOG)]].concat());
+        let fetch = self.append_records(fetch, &written, -1).await?;
         let with_setting = fetch.log;
         let committed = self.append(fetch, &[self.epoch; PADDING], -1).await?.log;
         let voters = self.cluster.voters.clone();
@@ -143,7 +144,8 @@ impl Others {
             format!("{has} with the voters {listed:?}, not {expected:?}"),
         )?;
         let found = Vec::from_iter(found.metadata.into_iter().map(normalized));
-        let expected = self.cluster.image().into_iter().chain((id.1 >= with_setting.1).then(|| set(IN_LOG)));
+        let expected =
+            self.cluster.image().into_iter().chain(kept.into_iter().filter(|_| id.1 >= with_setting.1));
         for record in expected.map(normalized) {
             require(KEEPS_METADATA, found.contains(&record), format!("{has} that lacks {record:?}"))?;
         }
@@ -167,9 +169,20 @@ impl Others {
                 return Err(Miss::Late(format!("its snapshot has not ended after {} bytes", bytes.len())));
             }
         }
+        for position in [-1, bytes.len() as i64 + 1] {
+            let mut request = self.cluster.fetch_snapshot(observer(0), self.epoch, id);
+            request.topics[0].partitions[0].position = position;
+            let is_served = self.ask(request).await.is_ok_and(|reply| reply.code == 0);
+            require(
+                FETCHES_SNAPSHOTS,
+                !is_served,
+                format!("serves byte {position} of a snapshot with {}", bytes.len()),
+            )?;
+        }
         let mut contents = Contents::default();
-        let invalid = |error| Miss::Wrong(FETCHES_SNAPSHOTS, format!("serves an invalid snapshot: {error}"));
-        contents.read(&bytes).map_err(invalid)?;
+        contents.read(&bytes, |error| {
+            Miss::Wrong(FETCHES_SNAPSHOTS, format!("serves an invalid snapshot: {error}"))
+        })?;
         let is_whole = matches!(
             contents.control[..],
             [ControlRecord::SnapshotHeader { .. }, .., ControlRecord::SnapshotFooter]

@@ -8,6 +8,7 @@ use highwater_core::controller::{
 };
 use tokio::time::{Instant, sleep};
 
+use super::Halt;
 use super::contents::Contents;
 use super::image::setting;
 use super::leaders::{Fetch, REPLICATES};
@@ -17,7 +18,7 @@ use super::snapshots::{PADDING, WRITING};
 use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::scripts::BROKER;
 use crate::workload::kafka::topic_settings::describe;
-use crate::workload::{Completed, Nemesis, Requirement, Stop};
+use crate::workload::{Completed, Nemesis, Requirement};
 
 const IS_ATOMIC: Requirement =
     ("controller/log/1", "that a metadata transaction takes effect at its end, and never if it is aborted");
@@ -38,7 +39,7 @@ pub(super) fn set(value: &str) -> MetadataRecord {
     setting(BROKER, "", KEY, Some(value))
 }
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Halt> {
     if !others.cluster.metadata_version().has_transactions() {
         return Ok(Err("it needs metadata.version 3.6-IV1".into()));
     }

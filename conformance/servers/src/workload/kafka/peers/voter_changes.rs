@@ -5,17 +5,17 @@ use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use tokio::time::sleep;
 
-use super::PATIENCE;
 use super::contents::{Contents, ids};
 use super::followers::observer;
 use super::listeners::Body;
 use super::messages::{LogEnd, Replica};
-use super::others::{Attempt, Others, QUIET, require};
+use super::others::{Attempt, Miss, Others, QUIET, require};
 use super::rollbacks::AWAITS_COMMIT;
 use super::snapshots::REPLACES;
 use super::voter_sets::{USES_LAST_SET, new_voter};
 use super::waiting::Waiting;
-use crate::workload::{Nemesis, Requirement, Stop};
+use super::{Halt, PATIENCE};
+use crate::workload::{Nemesis, Requirement};
 
 const ONE_AT_A_TIME: Requirement =
     ("kraft/voters/1", "that a leader changes no voter until its last change is committed");
@@ -26,7 +26,7 @@ const LEAVES: Requirement =
 const AWAITS_CATCH_UP: Requirement =
     ("kraft/voters/5", "that a leader adds only an observer that has caught up");
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     let replace = async |others: &mut Others| {
         let voters = others.with_other_majority();
         others.install_with(&voters, &[]).await?;
@@ -91,7 +91,10 @@ impl Others {
         let removal = self.remove(all[0], &mut voters, &mut log).await?;
         self.fetch_in_vain(USES_LAST_SET, &all[..voters.len() / 2], (before, log.end), &voters).await?;
         self.commit_with(&all[1..=voters.len() / 2], log.end).await?;
-        removal.await_confirmation("the change was committed").await.map(drop)
+        match removal.await_confirmation("the change was committed").await? {
+            true => Ok(()),
+            false => Err(Miss::Late("it refused a RemoveRaftVoter that it had committed".to_owned())),
+        }
     }
 
     /// It is a voter again at the end, since Kafka may not start otherwise.
@@ -129,7 +132,7 @@ impl Others {
     }
 
     /// Only these replicas get from `before` to `end`, which is one too few.
-    async fn fetch_in_vain(
+    pub(super) async fn fetch_in_vain(
         &mut self,
         requirement: Requirement,
         replicas: &[Replica],
@@ -141,7 +144,7 @@ impl Others {
         let (fetchers, reply) =
             (Vec::from_iter(replicas.iter().map(|it| it.id)), self.fetch_as(observer(0), end).await);
         let text =
-            format!("records that only {fetchers:?} had fetched, after it changed the voters to {voters:?}");
+            format!("records that only {fetchers:?} had fetched, after the voters changed to {voters:?}");
         let found = reply.map_err(|miss| miss.after(&format!("it had {text}")))?.high_watermark;
         require(requirement, found <= before.1, format!("committed {text}"))
     }

@@ -6,16 +6,16 @@ use highwater_conformance_history::kafka::Op;
 use highwater_core::NodeId;
 use highwater_core::batch::{ControlRecord, Voter, control_batch};
 use highwater_core::quorum::ReplicaKey;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::followers::observer;
+use super::contents::ids;
 use super::leaders::{Fetch, REPLICATES};
 use super::messages::{LogEnd, Replica, pre};
-use super::others::{Attempt, Others, QUIET, require};
+use super::others::{Attempt, Others, require};
 use super::voters::grant;
-use super::{FAR, played_uuid};
+use super::{FAR, Halt, played_uuid};
 use crate::client::now;
-use crate::workload::{Nemesis, Requirement, Stop};
+use crate::workload::{Nemesis, Requirement};
 
 pub(super) const USES_LAST_SET: Requirement = (
     "kraft/voters/2",
@@ -32,7 +32,7 @@ const NEW_VOTER: i32 = 8_998;
 /// How long a removed voter gets to campaign. Kafka never does.
 const CAMPAIGN: Duration = Duration::from_secs(1);
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     let old = others.cluster.voters.clone();
     let new = others.with_other_majority();
     let append = async |others: &mut Others| Ok(others.lead_and_append().await?.log);
@@ -115,10 +115,7 @@ impl Others {
 
         let mut removed = self.cluster.followers.clone();
         removed.retain(|it| voters.iter().all(|voter| voter.key.id.0 != it.id));
-        self.fetch_each(&[&needed[1..], &removed].concat(), end).await?;
-        sleep(QUIET).await;
-        let found = self.fetch_as(observer(0), end).await?.high_watermark;
-        require(USES_LAST_SET, found <= tail.1, format!("committed a record with {too_few}"))
+        self.fetch_in_vain(USES_LAST_SET, &[&needed[1..], &removed].concat(), (tail, end), &ids(voters)).await
     }
 
     async fn remove_node(&mut self, base: LogEnd) -> Attempt {

@@ -9,13 +9,13 @@ use highwater_wire::messages::fetch::response::PartitionData as Fetched;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::FAR;
 use super::candidates::{ADOPTS_EPOCH, ONE_VOTE, PROMISES_NOTHING, STORES_EPOCH, STORES_VOTE};
 use super::followers::{COMMITS, PARKS, observer};
 use super::listeners::{Body, Request};
 use super::messages::{LogEnd, Replica, Reply};
 use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET, require};
-use crate::workload::{Nemesis, Requirement, Stop};
+use super::{FAR, Halt};
+use crate::workload::{Nemesis, Requirement};
 
 const ASKS_FIRST: Requirement =
     ("kraft/prevote/1", "that a voter begins an epoch only with the pre-votes of a majority");
@@ -33,7 +33,7 @@ const COMMITS_OWN_EPOCH: Requirement =
 /// Longer than one and a half fetch timeouts, and than any wait for a parked fetch.
 const LONG: Duration = Duration::from_secs(25);
 
-pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     others.step(nemesis, ASKS_FIRST, "ask for pre-votes", Others::refuse_pre_votes).await?;
     others.step(nemesis, NEEDS_MAJORITY, "ask for votes", Others::refuse_votes).await?;
     others.step(nemesis, COUNTS_OWN_EPOCH, "campaign twice", Others::vote_late).await?;
@@ -281,7 +281,7 @@ impl Others {
     }
 
     /// The leader of a new epoch resigns in favour of the node, so that no timeout is needed.
-    async fn pre_votes(&mut self, voters: &[Replica]) -> Attempt<Vec<Request>> {
+    pub(super) async fn pre_votes(&mut self, voters: &[Replica]) -> Attempt<Vec<Request>> {
         self.enter_epoch(None);
         self.tell(self.cluster.end(voters[0], self.epoch)).await?;
         self.votes(voters, true).await
@@ -294,7 +294,7 @@ impl Others {
         self.votes(voters, false).await
     }
 
-    async fn votes(&mut self, voters: &[Replica], is_pre_vote: bool) -> Attempt<Vec<Request>> {
+    pub(super) async fn votes(&mut self, voters: &[Replica], is_pre_vote: bool) -> Attempt<Vec<Request>> {
         let what = if is_pre_vote { "request for a pre-vote" } else { "request for a vote" };
         self.one_each(
             voters,

@@ -49,8 +49,17 @@ pub(super) struct Broadcast {
     committed: i64,
 }
 
+/// The vote of a follower whose election has ended, in a later round.
+pub(super) fn established(vote: Vote) -> Vote {
+    Vote { state: FOLLOWING, round: vote.round + 5, ..vote }
+}
+
 impl Broadcast {
-    fn queue(&mut self, kind: i32, zxid: i64) {
+    pub(super) fn new(link: Link, epoch: i64) -> Self {
+        Self { link, unsent: Vec::new(), proposed: epoch << 32, committed: epoch << 32 }
+    }
+
+    pub(super) fn queue(&mut self, kind: i32, zxid: i64) {
         write_packet(&mut self.unsent, kind, zxid, None);
     }
 
@@ -105,6 +114,13 @@ impl Broadcast {
         Err("no ACK came".to_owned())
     }
 
+    /// Like [`Self::await_ack`]. The ACK of a proposal does not stand for that of NEWLEADER.
+    pub(super) async fn await_new_leader_ack(&mut self, zero: i64) -> Played {
+        self.flush().await?;
+        while self.link.skip_to("ACK", packet::ACK, zero).await? != zero {}
+        Ok(())
+    }
+
     /// Like [`Self::await_ack`], with a batch right behind what is queued.
     async fn send(&mut self, awaited: Option<i64>) -> Played {
         self.advance();
@@ -144,10 +160,9 @@ impl Peers {
 
     /// Proposals and commits come before and right behind NEWLEADER and UPTODATE. The last batch stays uncommitted.
     pub(super) async fn admit(&mut self, start: Start<'_>) -> Played<Broadcast> {
-        let established = |it: Vote| Vote { state: FOLLOWING, round: it.round + 5, ..it };
         let (link, own, epoch) = self.propose("a leader and its followers", established, 1).await?;
         let zero = epoch << 32;
-        let mut leader = Broadcast { link, unsent: Vec::new(), proposed: zero, committed: zero };
+        let mut leader = Broadcast::new(link, epoch);
         match start {
             Start::Diff => leader.queue(packet::DIFF, own.zxid),
             Start::Truncate(zxid) => {

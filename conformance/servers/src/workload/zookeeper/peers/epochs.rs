@@ -8,12 +8,12 @@ use tokio::time::{Instant, sleep};
 
 use super::commits::Learners;
 use super::wire::{FOLLOWING, Link, PATIENCE, QUIET, Vote};
-use super::{LATER_ANSWER, LEADER, Peers, Played, SERVER, address, narrow, same, widen};
+use super::{LATER_ANSWER, LEADER, Peers, Played, SERVER, STRANGER, address, narrow, same, widen};
 use crate::workload::Completed;
 use crate::workload::zookeeper::connection::Report;
 
 /// Zab 1.0.
-const PROTOCOL: i32 = 0x1_0000;
+pub(super) const PROTOCOL: i32 = 0x1_0000;
 
 /// Reads two snapshots of the same tree, and returns it. The second waits for a while, since a leader may send one at a time.
 async fn read_in_turn(event: &str, fast: &mut Link, slow: &mut Link) -> Played<Vec<u8>> {
@@ -86,6 +86,29 @@ impl Peers {
 /// The server as the leader.
 impl Peers {
     async fn introduce(&mut self, peer: Node, accepted: i64) -> Played<Link> {
+        let kind = if Some(peer) == self.observer { packet::OBSERVER_INFO } else { packet::FOLLOWER_INFO };
+        self.introduce_as(kind, peer, accepted).await
+    }
+
+    /// Neither an unknown server nor an observer completes a quorum by calling itself a follower.
+    pub(super) async fn pose_as_followers(&mut self) -> Played {
+        self.elect().await?;
+        let mut links = Vec::new();
+        for peer in self.supporters().split_off(1).into_iter().chain(self.observer).chain([STRANGER]) {
+            links.push(self.introduce_as(packet::FOLLOWER_INFO, peer, 0).await?);
+        }
+        for link in &mut links {
+            let is_told = !link.is_quiet().await && link.receive().await?.is_some();
+            same(
+                "whether it proposes an epoch to a minority and to servers that are no voters",
+                is_told,
+                false,
+            )?;
+        }
+        Ok(())
+    }
+
+    async fn introduce_as(&mut self, kind: i32, peer: Node, accepted: i64) -> Played<Link> {
         // It may listen only once it leads.
         let end = Instant::now() + PATIENCE;
         let mut link = loop {
@@ -97,7 +120,6 @@ impl Peers {
                 Err(_) => sleep(QUIET / 3).await,
             }
         };
-        let kind = if Some(peer) == self.observer { packet::OBSERVER_INFO } else { packet::FOLLOWER_INFO };
         let info = LearnerInfo { server_id: peer.into(), protocol_version: PROTOCOL, config_version: 0 };
         link.send(kind, accepted << 32, Some(encode(&info))).await.map(|()| link)
     }

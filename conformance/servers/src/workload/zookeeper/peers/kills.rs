@@ -12,7 +12,7 @@ use super::wire::tree;
 use super::{LATER_ANSWER, Nemesis, Peers, Played, SERVER, Settings, Stop, restart, setting, what};
 use crate::workload::Requirement;
 
-const LOGS_FIRST: Requirement =
+pub(super) const LOGS_FIRST: Requirement =
     ("zab/broadcast/3", "that a follower acknowledges a proposal only once it is in its log");
 
 /// No further kill is prepared after this time, so a server that starts slowly gets only one.

@@ -6,8 +6,10 @@
 mod broadcasts;
 mod commits;
 mod epochs;
+mod flushes;
 mod holes;
 mod kills;
+mod new_files;
 mod retries;
 mod votes;
 mod wire;
@@ -34,6 +36,9 @@ const SERVER: Node = 1;
 
 /// The peer that leads it.
 const LEADER: Node = 2;
+
+/// A server that is in nobody's configuration.
+const STRANGER: Node = 99;
 
 /// How long it may take to miss the others, and to answer the suite.
 const CONTACT: Duration = Duration::from_secs(20);
@@ -186,8 +191,14 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         let last = peers.kill_at_acks(nemesis, settings, &mut rng).await?;
         record("played-kills", Ok(()));
         led = peers.leave_hole(nemesis, settings, &mut rng, last).await?;
+        record("played-stalls", peers.stall_disk(nemesis, client_address).await?);
+        record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
+        peers.refuse_learner(nemesis).await?;
+        nemesis.require(PROPOSES, &what("wait for voters"), async || peers.pose_as_followers().await).await?;
     } else {
-        record("played-kills", led.clone());
+        ["played-kills", "played-stalls", "played-new-files"]
+            .into_iter()
+            .for_each(|name| record(name, led.clone()));
     }
     record("played-hole", led);
     Ok(Ok(()))
@@ -305,7 +316,8 @@ impl Peers {
             let mut connection = match self.connections.remove(&peer) {
                 Some(connection) => connection,
                 None => {
-                    bytes = greeting(peer.into(), &address(&self.ports[&peer][0]));
+                    let ports = self.ports.get(&peer).unwrap_or(&self.ports[&self.asker]);
+                    bytes = greeting(peer.into(), &address(&ports[0]));
                     Connection::open(SERVER, &address(&self.ports[&SERVER][0]), deadline)
                         .await
                         .map_err(failed)?

@@ -2,14 +2,19 @@
 
 use highwater_conformance_history::zookeeper::Op;
 use highwater_net::TcpListener;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::wire::{PATIENCE, QUIET, accept};
-use super::{Broken, CONTACT, LEADER, Nemesis, Peers, Played, SERVER, Stop, restart, what};
+use super::wire::{LOOKING, PATIENCE, QUIET, Vote, accept};
+use super::{
+    ASKS, Broken, CONTACT, COUNTS_VOTES, LEADER, Nemesis, Peers, Played, SERVER, Stop, restart, same, what,
+};
 use crate::workload::{Completed, Requirement};
 
 const NOTIFIES: Requirement =
     ("zab/vote/10", "that a looking server notifies the others again, also those that it could not reach");
+
+const LEAVES: Requirement =
+    ("zab/discovery/7", "that a learner waits for its leader no longer than `initLimit`");
 
 impl Peers {
     /// The server restarts, and [`LEADER`] refuses its first election connection. That peer has no proxy for elections afterwards.
@@ -36,6 +41,33 @@ impl Peers {
         nemesis.require(NOTIFIES, &what("connect again"), connects).await?;
         nemesis.require(NOTIFIES, &what("repeat its vote"), async || self.hear_unasked().await).await?;
         Ok(Ok(()))
+    }
+
+    /// [`LEADER`] is elected, and never listens for its learners.
+    pub(super) async fn refuse_learner(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let elect = async || {
+            let vote = Vote { leader: LEADER.into(), ..self.new_round().await? };
+            self.notify(&self.supporters(), vote).await?;
+            self.await_end_of_round(vote).await.map(|()| vote.round)
+        };
+        let round = nemesis.require(COUNTS_VOTES, &what("end an election"), elect).await?;
+        let looks_again = async || {
+            let vote = self.ask().await?;
+            same("whether it looks in a later round", vote.state == LOOKING && vote.round > round, true)
+        };
+        nemesis.require(LEAVES, &what("give up a leader that refuses its connections"), looks_again).await
+    }
+
+    /// Waits until the server has ended this vote's round, which it may leave again at once.
+    async fn await_end_of_round(&mut self, vote: Vote) -> Played {
+        for _ in 0..ASKS {
+            sleep(QUIET).await;
+            let found = self.ask().await?;
+            if found.state != LOOKING || found.round > vote.round {
+                return Ok(());
+            }
+        }
+        Err("it still looks, although a quorum agrees".to_owned())
     }
 
     /// An open connection gets the vote again too.

@@ -6,7 +6,7 @@ use highwater_net::TcpListener;
 use tokio::time::{sleep, timeout};
 
 use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote, accept};
-use super::{LATER_ANSWER, LEADER, Peers, Played, narrow};
+use super::{LATER_ANSWER, LEADER, Peers, Played, STRANGER, narrow};
 
 impl Peers {
     /// Sends votes that would have a quorum if they counted, or were adopted.
@@ -28,6 +28,8 @@ impl Peers {
             self.notify(&supporters, vote).await?;
             self.expect(step, own).await?;
         }
+        self.notify(&[&supporters[1..], &[STRANGER]].concat(), own).await?;
+        self.expect("the support of an unknown server", own).await?;
         if let Some(observer) = self.observer {
             self.notify(&[&supporters[1..], &[observer]].concat(), own).await?;
             self.expect("an observer's support", own).await?;

@@ -1,0 +1,47 @@
+//! The server dies as it begins a snapshot and the next log file. It must pass over both.
+
+use highwater_conformance_history::zookeeper::Op;
+
+use super::broadcasts::{BATCH, KEEPS_UP, Start};
+use super::kills::LOGS_FIRST;
+use super::{Peers, SERVER, what};
+use crate::workload::files::torn::begin_zookeeper_files;
+use crate::workload::{Completed, Nemesis, Stop};
+
+impl Peers {
+    /// The second kill shows that what it logs afterwards is kept too.
+    pub(super) async fn interrupt_snapshot(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+    ) -> Result<Completed, Stop> {
+        for is_first in [true, false] {
+            let last = nemesis
+                .require(KEEPS_UP, &what("join a leader"), async || self.admit(Start::Diff).await)
+                .await?
+                .proposed;
+            let count =
+                nemesis.kill_during(
+                    &[SERVER],
+                    "or snapshots have just been begun",
+                    |files| match is_first {
+                        true => begin_zookeeper_files(files, last - BATCH, last + 1),
+                        false => Ok(0),
+                    },
+                )?;
+            nemesis.start(&[SERVER])?;
+            self.connections.clear();
+            let found =
+                nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid;
+            if found != last {
+                let found = format!(
+                    "n{SERVER}, whose peers the suite plays, had acknowledged {last:#x}, and returned with {found:#x} after a kill had left half a snapshot and an empty log file"
+                );
+                return Err(Stop::Violated(LOGS_FIRST, found));
+            }
+            if is_first && count == 0 {
+                return Ok(Err("no file under {{dir}} is in ZooKeeper's format".into()));
+            }
+        }
+        Ok(Ok(()))
+    }
+}
