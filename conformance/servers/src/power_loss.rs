@@ -6,7 +6,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -89,6 +89,38 @@ pub(crate) fn concerns_any(directory: &Path, which: PowerLoss, given: &[PathBuf]
     Ok(is_found)
 }
 
+/// Turns the zeros at the end of each last segment into a hole, so that unflushed writes to preallocated space can be lost too.
+/// No byte changes, unless the node appends meanwhile.
+pub(crate) fn free_preallocated(directory: &Path) -> io::Result<()> {
+    for_each_folder(directory, &mut |paths| {
+        let Some((_, path)) = paths.iter().filter_map(|path| Some((place_of(path)?, path))).max() else {
+            return Ok(());
+        };
+        let file = OpenOptions::new().read(true).write(true).open(path)?;
+        let (size, mut chunk) = (file.metadata()?.len(), vec![0; CHUNK]);
+        for start in (0..size.div_ceil(CHUNK as u64)).rev().map(|number| number * CHUNK as u64) {
+            let bytes = &mut chunk[..CHUNK.min((size - start) as usize)];
+            file.read_exact_at(bytes, start)?;
+            if let Some(last) = bytes.iter().rposition(|byte| *byte != 0) {
+                let zeros = (start + last as u64 + 1).next_multiple_of(file.metadata()?.blksize())..size;
+                return if zeros.is_empty() { Ok(()) } else { punch_hole(&file, zeros) };
+            }
+        }
+        Ok(())
+    })
+}
+
+#[cfg(target_os = "linux")]
+fn punch_hole(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    use rustix::fs::{FallocateFlags as Flags, fallocate};
+    Ok(fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, bytes.start, bytes.end - bytes.start)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn punch_hole(_: &File, _: Range<u64>) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 fn place_of(path: &Path) -> Option<u64> {
     place(path.file_name()?.to_str()?)
 }
@@ -157,6 +189,18 @@ fn lose(file: &File, extents: &[Extent]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn preallocated_space_is_freed_and_no_byte_changes() {
+        let scratch = Scratch::new("hw-holes-").unwrap();
+        let bytes = [vec![1; 10], vec![0; 2 * CHUNK], vec![1; 5000], vec![0; 5 * CHUNK]].concat();
+        let path = scratch.path().join("log.1");
+        fs::write(&path, &bytes).unwrap();
+        free_preallocated(scratch.path()).unwrap();
+        assert!(fs::read(&path).unwrap() == bytes);
+        assert!(fs::metadata(&path).unwrap().blocks() * 512 <= 4 * CHUNK as u64);
+    }
 
     /// Each letter is an extent, and a capital one is unflushed. A dot is a hole.
     fn after_loss(before: &str) -> String {

@@ -22,10 +22,16 @@ pub struct Stall {
 
 impl Stall {
     /// Holds `fsync` and `fdatasync` of the files that are `chosen`, and each `syncfs` and `msync`.
+    /// With `first`, the first flush is carried out, and returns that much later. It does not cover what is written meanwhile.
     ///
     /// # Errors
     /// If no thread can be traced.
-    pub fn begin(tree: &Tree, time: Duration, chosen: fn(&Path) -> bool) -> io::Result<Self> {
+    pub fn begin(
+        tree: &Tree,
+        time: Duration,
+        chosen: fn(&Path) -> bool,
+        first: Option<Duration>,
+    ) -> io::Result<Self> {
         let (tree, (keep, kept), (report, reported)) = (tree.clone(), mpsc::channel(), mpsc::channel());
         let held = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&held);
@@ -34,7 +40,7 @@ impl Stall {
             _ = report.send(tracer::attach(&tree));
             let began = Instant::now();
             let goes_on = || began.elapsed() < time && kept.try_recv() == Err(mpsc::TryRecvError::Empty);
-            tracer::hold_flushes(&tree, chosen, &count, goes_on);
+            tracer::hold_flushes(&tree, chosen, first, &count, goes_on);
         })?;
         let stall = Self { running: Some((keep, thread)), held };
         reported.recv().map_err(io::Error::other)?.map(|()| stall)
@@ -58,13 +64,20 @@ impl Drop for Stall {
 
 #[cfg(not(target_os = "linux"))]
 mod tracer {
-    use super::{AtomicUsize, Path, Tree, io};
+    use super::{AtomicUsize, Duration, Path, Tree, io};
 
     pub(super) fn attach(_: &Tree) -> io::Result<()> {
         Err(io::Error::other("it needs Linux"))
     }
 
-    pub(super) fn hold_flushes(_: &Tree, _: fn(&Path) -> bool, _: &AtomicUsize, _: impl Fn() -> bool) {}
+    pub(super) fn hold_flushes(
+        _: &Tree,
+        _: fn(&Path) -> bool,
+        _: Option<Duration>,
+        _: &AtomicUsize,
+        _: impl Fn() -> bool,
+    ) {
+    }
 }
 
 #[cfg(target_os = "linux")]
@@ -78,7 +91,7 @@ mod tracer {
     use nix::sys::wait::{Id, WaitPidFlag as Flag, WaitStatus, waitid};
     use nix::unistd::Pid;
 
-    use super::{AtomicUsize, Duration, Ordering, Path, Tree, io};
+    use super::{AtomicUsize, Duration, Instant, Ordering, Path, Tree, io};
 
     /// Each system call waits for the tracer twice.
     const POLL: Duration = Duration::from_micros(50);
@@ -86,6 +99,15 @@ mod tracer {
     /// An earlier tracer lets go a moment after it has been joined.
     const ATTEMPTS: usize = 10;
     const RETRY: Duration = Duration::from_millis(10);
+
+    /// The flush that only returns late. A thread stops as it enters a system call, and again as it leaves.
+    #[derive(Clone, Copy)]
+    enum First {
+        Awaited(Duration),
+        Running(Pid, Duration),
+        Done(Pid, Instant),
+        Over,
+    }
 
     /// Single threads may be exiting, or be traced already because their parent is.
     pub(super) fn attach(tree: &Tree) -> io::Result<()> {
@@ -112,19 +134,42 @@ mod tracer {
     pub(super) fn hold_flushes(
         tree: &Tree,
         chosen: fn(&Path) -> bool,
+        first: Option<Duration>,
         held: &AtomicUsize,
         goes_on: impl Fn() -> bool,
     ) {
         let own = Flag::__WALL | Flag::__WNOTHREAD | Flag::WNOHANG;
+        let mut first = first.map_or(First::Over, First::Awaited);
         while goes_on() {
+            if let First::Done(id, until) = first
+                && Instant::now() >= until
+            {
+                first = First::Over;
+                if ptrace::syscall(id, None).is_err_and(|error| error != Errno::ESRCH) {
+                    break;
+                }
+            }
             let handled = match waitid(Id::All, own | Flag::WEXITED | Flag::WSTOPPED | Flag::WNOWAIT) {
                 Ok(WaitStatus::StillAlive) => {
                     std::thread::sleep(POLL);
                     Ok(())
                 }
                 Ok(WaitStatus::PtraceSyscall(id)) if is_flush(id, chosen) => {
-                    held.fetch_add(1, Ordering::Relaxed);
-                    waitid(Id::Pid(id), own | Flag::WSTOPPED).map(drop)
+                    let hold = || waitid(Id::Pid(id), own | Flag::WSTOPPED).map(drop);
+                    match first {
+                        First::Awaited(delay) => {
+                            first = First::Running(id, delay);
+                            ptrace::syscall(id, None)
+                        }
+                        First::Running(flusher, delay) if flusher == id => {
+                            first = First::Done(id, Instant::now() + delay);
+                            hold()
+                        }
+                        _ => {
+                            held.fetch_add(1, Ordering::Relaxed);
+                            hold()
+                        }
+                    }
                 }
                 Ok(WaitStatus::PtraceEvent(id, signal, 0)) => ptrace::syscall(id, signal),
                 Ok(WaitStatus::PtraceSyscall(id) | WaitStatus::PtraceEvent(id, Signal::SIGTRAP, _)) => {
@@ -173,7 +218,7 @@ mod tests {
     /// It flushes `other` and then `log`, and goes on while the second waits.
     const WRITER: &str = "trap 'touch signalled' USR1 40; touch log other
         until [ -e go ]; do sleep 0.01; done
-        sync other; (trap '' USR1 40; exec sync log) &
+        sync other; touch passed; (trap '' USR1 40; exec sync log) &
         until wait; do :; done; touch flushed; while :; do sleep 0.01; done";
 
     struct Writer {
@@ -183,12 +228,16 @@ mod tests {
 
     impl Writer {
         fn stalled(time: Duration) -> (Self, Stall) {
+            Self::with(|tree| Stall::begin(tree, time, |path| path.ends_with("log"), None))
+        }
+
+        fn with(begin: impl Fn(&Tree) -> io::Result<Stall>) -> (Self, Stall) {
             let folder = tempfile::tempdir().unwrap();
             let process =
                 Process::start(Command::new("sh").args(["-c", WRITER]).current_dir(&folder)).unwrap();
             let writer = Self { process, folder };
             writer.await_file("other");
-            let stall = Stall::begin(writer.process.tree(), time, |path| path.ends_with("log")).unwrap();
+            let stall = begin(writer.process.tree()).unwrap();
             std::fs::write(writer.folder.path().join("go"), "").unwrap();
             (writer, stall)
         }
@@ -216,10 +265,18 @@ mod tests {
             assert_eq!(writer.process.ended().unwrap(), None);
             writer.has("signalled")
         });
-        assert!(!writer.has("flushed"));
+        assert!(writer.has("passed") && !writer.has("flushed"));
         assert_eq!(stall.held(), 1);
         drop(stall);
         writer.await_file("flushed");
+    }
+
+    #[test]
+    fn first_flush_returns_and_the_next_waits() {
+        let (writer, stall) =
+            Writer::with(|tree| Stall::begin(tree, LONG, |_| true, Some(Duration::from_millis(20))));
+        until("it flushes", || stall.held() > 0);
+        assert!(writer.has("passed") && !writer.has("flushed"));
     }
 
     #[test]

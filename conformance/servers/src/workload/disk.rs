@@ -1,6 +1,6 @@
 //! Stalls the disk of a real node. A server that responds just before it flushes is otherwise too quick for a power loss.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,20 +11,26 @@ use tokio::time::{Instant, sleep};
 
 use super::Context;
 use crate::log_names::place;
+use crate::power_loss;
 
 /// Time for a node to begin its flush, and then to respond without it. A slower one may pass although it is wrong.
 const UNTIL_FLUSH: Duration = Duration::from_millis(600);
 const EARLY: Duration = Duration::from_millis(200);
 
+/// See [`Held::LogsAfterFirst`].
+pub(super) const SLOW_FLUSH: Duration = Duration::from_millis(200);
+
 /// After this time a stall ends by itself.
 pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
 
 /// The files whose flushes are held.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Held {
     All,
     /// Those with the names of Kafka's and ZooKeeper's logs. The node can still store its epoch and its vote.
     Logs,
+    /// Likewise, but the first flush is only slow. What arrives during it must wait for the next.
+    LogsAfterFirst,
 }
 
 /// That of a node's current processes.
@@ -32,6 +38,8 @@ pub(super) enum Held {
 pub(super) struct Disk<P> {
     pub(super) node: Node,
     pub(super) processes: Tree,
+    /// The directory, if it can lose power.
+    pub(super) data: Option<PathBuf>,
     pub(super) context: Context<P>,
 }
 
@@ -39,18 +47,28 @@ pub(super) struct Disk<P> {
 pub(super) type RecordedStall = ScopeGuard<Stall, Box<dyn FnOnce(Stall)>>;
 
 impl<P: Protocol> Disk<P> {
+    /// Only for a node that has nothing to log. See [`power_loss::free_preallocated`].
+    pub(super) fn free_preallocated(&self) {
+        if let Some(Err(error)) = self.data.as_deref().map(power_loss::free_preallocated) {
+            self.context.statuses.leave_out(format!("power losses in preallocated space ({error})"));
+        }
+    }
+
     /// If that is not possible, the report says why.
     pub(super) fn stall(&self, held: Held) -> Option<RecordedStall> {
         let chosen: fn(&Path) -> bool = match held {
             Held::All => |_| true,
-            Held::Logs => |path| path.file_name().and_then(|name| place(name.to_str()?)).is_some(),
+            Held::Logs | Held::LogsAfterFirst => {
+                |path| path.file_name().and_then(|name| place(name.to_str()?)).is_some()
+            }
         };
         let leave_out = |error| {
             self.context
                 .statuses
                 .leave_out(format!("stalled disks ({error}; the suite must be able to trace the nodes)"))
         };
-        let stall = Stall::begin(&self.processes, STALL_MAX, chosen).map_err(leave_out).ok()?;
+        let first = (held == Held::LogsAfterFirst).then_some(SLOW_FLUSH);
+        let stall = Stall::begin(&self.processes, STALL_MAX, chosen, first).map_err(leave_out).ok()?;
         let node = self.node;
         let fault = move |text| {
             P::from_fault(Fault { action: Action::Stall, nodes: vec![node], links: Vec::new(), text })

@@ -294,12 +294,13 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     /// Only the disk of a real process can stall, and only if it may be paused.
     pub(super) fn disk(&self, node: Node) -> Result<Disk<T>, Reason> {
-        let processes = match &self.nodes {
-            Some(Servers::Launched(nodes)) if self.can(Capability::Pauses) => nodes.tree(node),
-            _ => None,
-        };
-        let processes = processes.ok_or_else(|| Reason::needs("a real process that can be paused"))?;
-        Ok(Disk { node, processes: processes.clone(), context: self.context.clone() })
+        if let Some(Servers::Launched(nodes)) = &self.nodes
+            && let Some(processes) = nodes.tree(node).filter(|_| self.can(Capability::Pauses))
+        {
+            let data = self.can(Capability::LostTails).then(|| nodes.directory(node).join("data"));
+            return Ok(Disk { node, processes: processes.clone(), data, context: self.context.clone() });
+        }
+        Err(Reason::needs("a real process that can be paused"))
     }
 
     pub(super) fn cut(&mut self, links: &[Link]) -> Result<(), Stop> {

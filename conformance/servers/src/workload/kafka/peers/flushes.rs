@@ -5,6 +5,7 @@ use tokio::time::sleep;
 
 use super::candidates::STORES_VOTE;
 use super::contents::Contents;
+use super::followers::NEW_BROKER;
 use super::leaders::FLUSHES;
 use super::listeners::Body;
 use super::messages::LogEnd;
@@ -33,8 +34,12 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
         .step(nemesis, OFFERS_FLUSHED, "campaign once its log is flushed", Others::offer_stalled)
         .await?;
     others.require_log_kept(nemesis, OFFERS_FLUSHED, "campaigned with", early).await?;
-    let early = others.step(nemesis, COUNTS_FLUSHED, "commit after a stall", Others::commit_stalled).await?;
-    others.require_log_kept(nemesis, COUNTS_FLUSHED, "counted itself for", early).await
+    for held in [Held::All, Held::LogsAfterFirst] {
+        let commit = async |others: &mut Others| others.commit_stalled(held).await;
+        let early = others.step(nemesis, COUNTS_FLUSHED, "commit after a stall", commit).await?;
+        others.require_log_kept(nemesis, COUNTS_FLUSHED, "counted itself for", early).await?;
+    }
+    Ok(())
 }
 
 impl Others {
@@ -85,14 +90,16 @@ impl Others {
         .await
     }
 
-    /// The followers that fetch are a majority only with the node.
-    async fn commit_stalled(&mut self) -> Attempt<Early<LogEnd>> {
+    /// The followers that fetch are a majority only with the node. The second record comes during the flush of the first.
+    async fn commit_stalled(&mut self, held: Held) -> Attempt<Early<LogEnd>> {
         self.install(&[]).await?;
         let (_, end) = self.elect().await?;
         self.commit(end).await?;
-        during_stall(self.disk.clone(), Held::All, async {
+        during_stall(self.disk.clone(), held, async {
             let mut log = Contents::after(end);
-            self.register_broker_in(Some("r".repeat(RECORD_BYTES).into()), &mut log).await?;
+            self.register_broker(&mut log).await?;
+            sleep(QUIET / 2).await;
+            self.register_broker_in(NEW_BROKER - 1, Some("r".repeat(RECORD_BYTES).into()), &mut log).await?;
             self.commit(log.end).await.map(|()| log.end)
         })
         .await

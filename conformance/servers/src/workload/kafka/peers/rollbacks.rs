@@ -82,19 +82,18 @@ fn code_of<R: Request>(response: R::Response) -> i16 {
 impl Others {
     /// Asks until the controller is active, and has appended the registration of a broker's new process.
     pub(super) async fn register_broker(&mut self, log: &mut Contents) -> Attempt<Waiting> {
-        self.register_broker_in(None, log).await
+        self.register_broker_in(NEW_BROKER, None, log).await
     }
 
     pub(super) async fn register_broker_in(
         &mut self,
+        id: i32,
         rack: Option<Str>,
         log: &mut Contents,
     ) -> Attempt<Waiting> {
         let incarnation_id = played_uuid(self.epoch);
-        let request =
-            BrokerRegistrationRequest { incarnation_id, rack, ..self.cluster.registration(NEW_BROKER) };
-        let is_wanted =
-            |it: &Record| matches!(it, Record::RegisterBroker(it) if it.incarnation == incarnation_id);
+        let request = BrokerRegistrationRequest { incarnation_id, rack, ..self.cluster.registration(id) };
+        let is_wanted = |it: &Record| matches!(it, Record::RegisterBroker(it) if (it.broker.0, it.incarnation) == (id, incarnation_id));
         let has_it = |log: &Contents| log.metadata.iter().any(is_wanted);
         self.ask_until_appended(request, |it| it.error_code, log, "registration of a broker", has_it).await
     }

@@ -3,13 +3,15 @@
 use highwater_conformance_history::zookeeper::Op;
 use highwater_jute::encode;
 use highwater_jute::quorum::packet;
+use tokio::time::sleep;
 
 use super::broadcasts::{Broadcast, Start, established};
+use super::commits::Learners;
 use super::epochs::PROTOCOL;
 use super::kills::LOGS_FIRST;
 use super::wire::Vote;
 use super::{ACCEPTS, LEADER, Peers, Played, SERVER, what, widen};
-use crate::workload::disk::{Disk, Early, Held, during_stall};
+use crate::workload::disk::{Disk, Early, Held, SLOW_FLUSH, during_stall};
 use crate::workload::{Completed, Nemesis, Requirement, Stop};
 
 const STORES_HISTORY: Requirement = (
@@ -28,6 +30,18 @@ type Promise = (i64, i64);
 fn crash(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     nemesis.crash(&[SERVER])?;
     nemesis.start(&[SERVER])
+}
+
+/// Each follower acknowledges the proposals up to this zxid, which is then committed.
+async fn acknowledge(learners: &mut Learners, last: i64) -> Played {
+    for link in learners.others.iter_mut().map(|(_, link)| link).chain([&mut learners.decisive]) {
+        let mut zxid = 0;
+        while zxid < last {
+            zxid = link.skip_to("PROPOSAL", packet::PROPOSAL, zxid + 1).await?;
+            link.send(packet::ACK, zxid, None).await?;
+        }
+    }
+    learners.decisive.skip_to("COMMIT", packet::COMMIT, last).await.map(drop)
 }
 
 impl Peers {
@@ -51,9 +65,13 @@ impl Peers {
             let step = async |peers: &mut Self, disk| peers.synchronise_stalled(disk, held, count).await;
             self.require_kept(nemesis, STORES_HISTORY, "acknowledge NEWLEADER", step).await?;
         }
-        self.require_kept(nemesis, LOGS_FIRST, "acknowledge a proposal", Self::log_stalled).await?;
-        let step = async |peers: &mut Self, disk| peers.commit_stalled(disk, client_address).await;
-        self.require_kept(nemesis, COUNTS_FLUSHED, "commit with a bare quorum", step).await.map(Ok)
+        for held in [Held::All, Held::LogsAfterFirst] {
+            let step = async |peers: &mut Self, disk| peers.log_stalled(disk, held).await;
+            self.require_kept(nemesis, LOGS_FIRST, "acknowledge a proposal", step).await?;
+            let step = async |peers: &mut Self, disk| peers.commit_stalled(disk, held, client_address).await;
+            self.require_kept(nemesis, COUNTS_FLUSHED, "commit with a bare quorum", step).await?;
+        }
+        Ok(Ok(()))
     }
 
     async fn accept_stalled(&mut self, disk: Disk<Op>) -> Played<Early<()>> {
@@ -83,40 +101,46 @@ impl Peers {
         leader.queue(packet::NEW_LEADER, zero);
         widen(&mut self.current, epoch);
         let last = if count > 0 { leader.proposed } else { 0 };
-        during_stall(disk, held, async { leader.await_new_leader_ack(zero).await.map(|()| (epoch, last)) })
-            .await
+        during_stall(disk.inspect(Disk::free_preallocated), held, async {
+            leader.await_new_leader_ack(zero).await.map(|()| (epoch, last))
+        })
+        .await
     }
 
-    async fn log_stalled(&mut self, disk: Option<Disk<Op>>) -> Played<Early<Promise>> {
+    /// The first proposal begins a flush, and the others arrive during it.
+    async fn log_stalled(&mut self, disk: Option<Disk<Op>>, held: Held) -> Played<Early<Promise>> {
         let mut leader = self.admit(Start::Diff).await?;
-        leader.propose(COUNT);
-        during_stall(disk, Held::All, async {
+        during_stall(disk.inspect(Disk::free_preallocated), held, async {
+            leader.propose(1);
+            leader.flush().await?;
+            sleep(SLOW_FLUSH / 3).await;
+            leader.propose(COUNT);
             leader.await_ack(None).await.map(|()| (leader.proposed >> 32, leader.proposed))
         })
         .await
     }
 
+    /// Likewise with the requests of a follower.
     async fn commit_stalled(
         &mut self,
         disk: Option<Disk<Op>>,
+        held: Held,
         client_address: &str,
     ) -> Played<Early<Promise>> {
         let mut learners = self.withhold_establishment(client_address).await?;
         learners.others.retain(|(peer, _)| Some(*peer) != self.observer);
         let epoch = *self.accepted.end();
-        during_stall(disk, Held::All, async {
-            for number in 1..=COUNT {
+        // The epoch's first transaction may begin a new file.
+        self.request_session(&mut learners.decisive, 1).await?;
+        acknowledge(&mut learners, (epoch << 32) + 1).await?;
+        during_stall(disk.inspect(Disk::free_preallocated), held, async {
+            self.request_session(&mut learners.decisive, 2).await?;
+            sleep(SLOW_FLUSH / 3).await;
+            for number in 3..=COUNT {
                 self.request_session(&mut learners.decisive, number).await?;
             }
             let last = (epoch << 32) + COUNT;
-            for link in learners.others.iter_mut().map(|(_, link)| link).chain([&mut learners.decisive]) {
-                let mut zxid = epoch << 32;
-                while zxid < last {
-                    zxid = link.skip_to("PROPOSAL", packet::PROPOSAL, zxid + 1).await?;
-                    link.send(packet::ACK, zxid, None).await?;
-                }
-            }
-            learners.decisive.skip_to("COMMIT", packet::COMMIT, last).await.map(|_| (epoch, last))
+            acknowledge(&mut learners, last).await.map(|()| (epoch, last))
         })
         .await
     }
