@@ -6,7 +6,7 @@
 //! | the election state, or a truncation of the metadata log | the quorum's requests and responses |
 //! | the creation, truncation or move of a replica | records produced to it, and its next fetch from the leader |
 //! | more than about ten rolls of a log | the same |
-//! | a flush | the core that asked for it |
+//! | a flush | the core that asked for it; after `flush.messages` records, [their acknowledgement](crate::flushing) |
 //! | the checkpoint of a log start | the answer to DeleteRecords, and a follower's report of its start |
 //! | anything of a log | the cleaner's next step in it, and the offset checkpoints |
 

@@ -42,7 +42,7 @@ pub(crate) struct SentFetch {
 ///
 /// - `turns` holds every partition followed from it, in the order in which they should be served. A full
 ///   fetch lists them in this order.
-/// - No fetch is sent while `resume` is set.
+/// - No fetch is sent while `resume` is set, or any partition is `flushing`.
 /// - During a session, each partition whose state differs from `last_sent` is either in `changed`, or in `paused`
 ///   and absent from `last_sent`.
 #[derive(Debug)]
@@ -59,6 +59,8 @@ struct Fetcher {
     changed: BTreeSet<TopicPartition>,
     /// Partitions that are not fetched until the given time.
     paused: BTreeSet<(Instant, TopicPartition)>,
+    /// Partitions whose records must be flushed before a fetch acknowledges them.
+    flushing: BTreeSet<TopicPartition>,
 }
 
 /// A broker's fetches as a follower.
@@ -90,6 +92,7 @@ impl Default for Fetcher {
             last_sent: BTreeMap::new(),
             changed: BTreeSet::new(),
             paused: BTreeSet::new(),
+            flushing: BTreeSet::new(),
         }
     }
 }
@@ -113,14 +116,25 @@ impl Fetchers {
     }
 
     /// Stops following a partition.
-    pub(crate) fn unfollow(&mut self, turn: FetchOrder, ports: &mut Ports) {
+    pub(crate) fn unfollow(&mut self, turn: FetchOrder, partition: TopicPartition, ports: &mut Ports) {
+        self.set_flushing(turn.leader, partition, false);
         let Some(fetcher) = self.by_leader.get_mut(&turn.leader) else { return };
-        if let Some(partition) = fetcher.turns.remove(&turn.number) {
+        if fetcher.turns.remove(&turn.number).is_some() {
             fetcher.changed.insert(partition);
         }
         if fetcher.is_idle() {
             ports.timers.arm(Timer::Fetcher(turn.leader), &mut fetcher.resume, None);
             self.by_leader.remove(&turn.leader);
+        }
+    }
+
+    /// Holds a leader's next fetch during a partition's flush, as Kafka does. A fetch without it could keep it waiting at the leader.
+    pub(crate) fn set_flushing(&mut self, leader: NodeId, partition: TopicPartition, is_flushing: bool) {
+        let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
+        if is_flushing {
+            fetcher.flushing.insert(partition);
+        } else if fetcher.flushing.remove(&partition) {
+            self.ready(leader);
         }
     }
 
@@ -174,10 +188,10 @@ impl Fetchers {
         self.ready.pop()
     }
 
-    /// Returns the scope of the next fetch from this leader, unless one is in flight or the leader is paused.
+    /// Returns the scope of the next fetch from this leader, unless one is in flight, the leader is paused or a flush is due.
     pub(crate) fn next_scope(&mut self, leader: NodeId, broker_epoch: i64, now: Instant) -> Option<Scope> {
         let fetcher = self.by_leader.get_mut(&leader)?;
-        if fetcher.outstanding.is_some() || fetcher.resume.is_some() {
+        if fetcher.outstanding.is_some() || fetcher.resume.is_some() || !fetcher.flushing.is_empty() {
             return None;
         }
         if fetcher.broker_epoch != broker_epoch {

@@ -91,6 +91,7 @@ mod deletes;
 mod disk_work;
 mod fetcher;
 mod fetching;
+mod flushing;
 mod follow;
 mod foreign;
 mod invalid;

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use highwater_core::partition::{self, AlterPartition, Partition, PartitionError};
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token, producer};
 use highwater_log::disk::{Backlog, Disk};
-use highwater_log::{Flushed, Flusher, Log, LogProducers, Truncation};
+use highwater_log::{Log, LogProducers, Truncation};
 
 use crate::deletes::FollowerStarts;
 use crate::fetcher::{FetchOrder, Fetchers, SentFetch};
+use crate::flushing::Flushing;
 use crate::follow::Diverged;
-use crate::message::{LogId, TopicPartition};
+use crate::message::TopicPartition;
 use crate::moves::MovePhase;
 use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
@@ -61,8 +62,7 @@ pub(crate) struct Replica<D: Disk> {
     moved: Moved,
     /// Followers that have this partition in their session and were fully caught up as of `moved`.
     watchers: Vec<NodeId>,
-    flush_armed: Option<Instant>,
-    flush_requested: bool,
+    pub(crate) flushing: Flushing,
 }
 
 /// The replica state whose changes followers may need to hear about.
@@ -127,8 +127,7 @@ impl<D: Disk> Replica<D> {
             assignment: Assignment::Unknown,
             armed: None,
             cleaner_paused: None,
-            flush_armed: None,
-            flush_requested: false,
+            flushing: Flushing::default(),
         }
     }
 
@@ -178,11 +177,12 @@ impl<D: Disk> Replica<D> {
         }
         if leader != self.turn.map(|turn| turn.leader) {
             if let Some(turn) = self.turn.take() {
-                fetchers.unfollow(turn, ports);
+                fetchers.unfollow(turn, id, ports);
             }
             self.turn = leader.map(|leader| fetchers.follow(id, leader));
             self.paused = None;
         }
+        self.await_flush(id, fetchers, ports, &mut emitted.produced);
         Ok(())
     }
 
@@ -275,80 +275,13 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Requests a flush if `flush.messages` records are unflushed. Otherwise schedules one after `flush.ms`.
-    pub(crate) fn flush_if_due(&mut self, id: TopicPartition, ports: &mut Ports) {
-        let (log, every) = (self.core.log(), self.settings.log.flush.records);
-        let behind = u64::try_from(log.end() - log.flushed()).unwrap_or(0);
-        if every.is_some_and(|every| behind >= every) {
-            self.ask_flush(id, ports);
-        } else if behind > 0
-            && self.flush_armed.is_none()
-            && let Some(after) = self.settings.flush_after
-        {
-            let deadline = Some(ports.now + after);
-            ports.timers.arm(Timer::Flush(id), &mut self.flush_armed, deadline);
-        }
-    }
-
-    /// Handles the expiry of the flush timer.
-    pub(crate) fn flush_is_due(&mut self, id: TopicPartition, ports: &mut Ports) {
-        self.flush_armed = None;
-        if self.core.log().flushed() < self.core.log().end() {
-            self.ask_flush(id, ports);
-        }
-    }
-
-    /// Requests a flush unless one is already pending.
-    fn ask_flush(&mut self, id: TopicPartition, ports: &mut Ports) {
-        if !self.flush_requested {
-            self.flush_requested = true;
-            ports.flush(LogId::Partition(id));
-        }
-    }
-
-    /// Returns a flusher to run on another thread, or `None` if there is nothing to flush.
-    pub(crate) fn flusher(&mut self, id: TopicPartition) -> Result<Option<Flusher<D>>, Fatal> {
-        let flusher = self.log.flusher();
-        let flusher = flusher
-            .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
-        self.flush_requested &= flusher.is_some();
-        Ok(flusher)
-    }
-
-    /// Applies a flusher's result.
-    pub(crate) fn flushed(
-        &mut self,
-        id: TopicPartition,
-        flushed: Flushed,
-        ports: &mut Ports,
-    ) -> Result<(), Fatal> {
-        self.flush_requested = false;
-        let flushed = self.log.flushed(flushed);
-        let through = flushed
-            .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
-        self.core.flushed(through);
-        // Records appended in the meantime may make another flush due.
-        self.flush_if_due(id, ports);
-        Ok(())
-    }
-
-    /// Flushes the log.
-    pub(crate) fn flush(&mut self, id: TopicPartition) -> Result<(), Fatal> {
-        self.flush_requested = false;
-        let flushed = self.log.flush();
-        let through = flushed
-            .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
-        self.core.flushed(through);
-        Ok(())
-    }
-
     /// Cancels this replica's timers and removes it from its fetcher.
     pub(crate) fn detach(&mut self, id: TopicPartition, fetchers: &mut Fetchers, ports: &mut Ports) {
         ports.awaiting.forget(id, self.log.directory());
         ports.timers.arm(Timer::Partition(id), &mut self.armed, None);
-        ports.timers.arm(Timer::Flush(id), &mut self.flush_armed, None);
+        ports.timers.arm(Timer::Flush(id), &mut self.flushing.armed, None);
         if let Some(turn) = self.turn.take() {
-            fetchers.unfollow(turn, ports);
+            fetchers.unfollow(turn, id, ports);
         }
     }
 }

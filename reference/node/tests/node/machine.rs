@@ -268,3 +268,37 @@ fn controller_on_another_directory_does_not_end_the_session_of_a_broker_with_its
     assert_eq!((cluster.active(), cluster.node(1).broker_epoch()), (Some(1), None));
     cluster.settle();
 }
+
+/// Nodes 1 and 2 have a topic that flushes each write, and its directory stalls at one of them.
+fn with_stalled_flushes(node: i32) -> (Cluster, TopicPartition) {
+    let mut cluster = combined(quick);
+    cluster.queue_disk_work();
+    cluster.settle();
+    let partition = cluster.create_topic_with(1, "t", &[&[1, 2]], &[("flush.messages", "1")])[0];
+    cluster.commit(1, partition, "first");
+    cluster.run_for(SECOND);
+    cluster.stalled = Some((node, "t-0"));
+    (cluster, partition)
+}
+
+#[test]
+fn write_is_acknowledged_only_after_the_flush_that_it_makes_due() {
+    for (stalled, acks) in [(1, Acks::Leader), (1, Acks::All), (2, Acks::All)] {
+        let (mut cluster, partition) = with_stalled_flushes(stalled);
+        let tokens = ["a", "b"].map(|value| cluster.send(1, produce_request(partition, acks, &[value])));
+        cluster.run_for(SECOND / 2);
+        assert!(tokens.iter().all(|token| cluster.answer(*token).is_none()), "{stalled} {acks:?}");
+        cluster.stalled = None;
+        cluster.run_for(SECOND / 10);
+        assert_eq!(tokens.map(|token| cluster.answer(token).map(produced)), [Some(Ok(1)), Some(Ok(2))]);
+    }
+}
+
+#[test]
+fn write_that_waits_for_a_flush_fails_when_its_leader_resigns() {
+    let (mut cluster, partition) = with_stalled_flushes(1);
+    let token = cluster.send(1, produce_request(partition, Acks::Leader, &["a"]));
+    cluster.delete_topic("t");
+    cluster.run_for(SECOND);
+    assert_eq!(cluster.answer(token).map(produced), Some(Err(PartitionError::NotLeaderOrFollower)));
+}
