@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::index::{GroupOperations, Index, Register, Seen, ok};
 use crate::kafka::reads::Observed;
-use crate::kafka::{Commit, words};
+use crate::kafka::{Commit, Membership, words};
 use crate::operation::{NEVER, Node, Time};
 
 /// A node cannot be deposed, catch up and become the coordinator again within this time.
@@ -30,10 +30,45 @@ fn confirmed(group: &GroupOperations<'_>) -> FxHashMap<usize, usize> {
     group.registers.values().flat_map(|register| ok(&register.reads)).filter_map(confirm).collect()
 }
 
+/// Kafka 4.3.1 forgets an empty consumer group when it refuses a JoinGroup with a member id. It then returns no offsets, until a
+/// request creates the group again. Whether that may explain a read.
+fn is_hidden(group: &GroupOperations<'_>, read: &Seen<'_, Commit>) -> bool {
+    let may_be_refused = |join: &&Seen<'_, Membership>| {
+        join.has_error("UNKNOWN_MEMBER_ID")
+            || !join.is_ok() && !join.is_failed() && !join.has_error("MEMBER_ID_REQUIRED")
+    };
+    let joins =
+        group.joins.iter().filter(may_be_refused).filter(|join| {
+            !join.op.member.is_empty() && join.node == read.node && join.start <= read.ended()
+        });
+    let Some(refused) = joins.map(|join| join.ended()).max() else { return false };
+    let of_members =
+        ok(&group.joins).map(|one| one.line).chain(ok(&group.consumer_heartbeats).map(|one| one.line));
+    let mut successes = of_members.chain(ok(&group.commits).map(|one| one.line));
+    read.op.offset.is_none()
+        && group.consumer_heartbeats.iter().any(|one| !one.is_failed() && one.start <= refused)
+        && !successes.any(|one| refused < one.start && one.ended() < read.start)
+}
+
 pub(super) fn latest_commit_is_returned(index: &Index<'_>, group: &GroupOperations<'_>) -> Checked {
+    plain_commits(index, group, &|read| is_hidden(group, read))
+}
+
+/// Without the excuse for Kafka's defect.
+pub(super) fn no_join_hides_a_commit(index: &Index<'_>, group: &GroupOperations<'_>) -> Checked {
+    if group.consumer_heartbeats.is_empty() || group.joins.is_empty() {
+        return Ok(());
+    }
+    plain_commits(index, group, &|_| false).map_err(|mut anomaly| {
+        anomaly.found += "; a JoinGroup with an unknown member id may have hidden the empty group";
+        anomaly
+    })
+}
+
+fn plain_commits(index: &Index<'_>, group: &GroupOperations<'_>, excuses: Test<'_>) -> Checked {
     let confirmed = confirmed(group);
     let mut plain = registers(index, group).filter(|register| !register.has_transactions);
-    plain.try_for_each(|register| check(index, register, &confirmed, &|_| true))
+    plain.try_for_each(|register| check(index, register, &confirmed, &|_| true, excuses))
 }
 
 /// An offset is pending from its acknowledgement until its marker. So if its transaction commits, no later read gets an older one.
@@ -44,22 +79,24 @@ pub(super) fn pending_offsets_are_awaited(observed: &Observed<'_>) -> Checked {
     for group in index.groups.values() {
         let confirmed = confirmed(group);
         for register in registers(index, group).filter(|register| register.has_transactions) {
-            check(index, register, &confirmed, &counts).map_err(|mut anomaly| {
-                let shown = register.writes.iter().filter(|write| anomaly.operations.contains(&write.at));
-                let ends: Vec<_> = shown
-                    .filter_map(|write| index.transactions.of(write))
-                    .flat_map(|one| observed.witnesses(one))
-                    .collect();
-                anomaly.operations.extend(ends);
-                anomaly.context.extend(
-                    register
-                        .writes
-                        .iter()
-                        .find(|write| index.transactions.of(write).is_some())
-                        .map(|write| write.at),
-                );
-                anomaly
-            })?;
+            check(index, register, &confirmed, &counts, &|read| is_hidden(group, read)).map_err(
+                |mut anomaly| {
+                    let shown = register.writes.iter().filter(|write| anomaly.operations.contains(&write.at));
+                    let ends: Vec<_> = shown
+                        .filter_map(|write| index.transactions.of(write))
+                        .flat_map(|one| observed.witnesses(one))
+                        .collect();
+                    anomaly.operations.extend(ends);
+                    anomaly.context.extend(
+                        register
+                            .writes
+                            .iter()
+                            .find(|write| index.transactions.of(write).is_some())
+                            .map(|write| write.at),
+                    );
+                    anomaly
+                },
+            )?;
         }
     }
     Ok(())
@@ -83,12 +120,15 @@ struct Effect<'a> {
     witness: usize,
 }
 
-/// `counts` says whether an acknowledged write has surely taken effect.
+type Test<'a> = &'a dyn Fn(&Seen<'_, Commit>) -> bool;
+
+/// `counts` says whether an acknowledged write has surely taken effect, and `excuses` whether a read may be stale.
 fn check<'a>(
     index: &Index<'_>,
     register: &Register<'a>,
     confirmed: &FxHashMap<usize, usize>,
-    counts: &dyn Fn(&Seen<'_, Commit>) -> bool,
+    counts: Test<'_>,
+    excuses: Test<'_>,
 ) -> Checked {
     let mut by_value: FxHashMap<_, Vec<Seen<'a, Commit>>> = FxHashMap::default();
     for write in register.writes.iter().filter(|write| !write.is_failed()) {
@@ -163,7 +203,7 @@ fn check<'a>(
             continue;
         };
         ensure!(
-            source.is_some_and(|source| done_by(&source) >= newer.write.start),
+            source.is_some_and(|source| done_by(&source) >= newer.write.start) || excuses(&read),
             [
                 source,
                 source.and_then(|source| done.get(&source.at)).map(|effect| effect.witness),
@@ -173,7 +213,7 @@ fn check<'a>(
                 confirmation
             ],
             "the latest committed offset, or a retriable error",
-            "{} returned {} for {topic}-{partition} in {group}, after {} had replaced that",
+            "{} returned {} for {topic}-{partition} in {group}, after a later commit of {}",
             read.place(),
             words::committed(read.op),
             words::committed(newer.write.op)

@@ -7,6 +7,7 @@ pub(super) const NAMES: &[(&str, &str)] = &[
     ("MOVES", "ok BEAT member=b epoch=0 new_epoch=2 assignment=['t-0']"),
     ("KEEPS", "ok BEAT epoch=1 owned=['t-0'] new_epoch=1"),
     ("COMMITS", "ok offset-commit member=a generation=1 offset=5"),
+    ("REFUSED", "failed:UNKNOWN_MEMBER_ID join-group member=b"),
     ("BEAT", "consumer-group-heartbeat member=a timeout=1000"),
 ];
 
@@ -23,6 +24,10 @@ pub(super) const ANOMALIES: &[(&str, &str)] = &[
     ("heartbeat_needs_the_member_epoch", "OWNS; 2 n1 kill; 3 n1 start; 4 n1 failed:UNKNOWN_MEMBER_ID BEAT epoch=1"),
     ("heartbeat_needs_the_member_epoch", "OWNS; 2 n1 ok BEAT epoch=1 new_epoch=2 assignment=[]; 3 n1 failed:FENCED_MEMBER_EPOCH BEAT epoch=1"),
     ("older_epochs_are_fenced", "1 n1 ok BEAT epoch=2 new_epoch=3; 2 n1 ok BEAT epoch=1 new_epoch=3"),
+    ("latest_commit_is_returned", "1 n1 ok offset-commit offset=5; 3 n1 REFUSED; 4 n1 ok offset-fetch"),
+    ("latest_commit_is_returned", "OWNS; 2 n1 COMMITS; 3 n2 REFUSED; 4 n1 ok offset-fetch"),
+    ("latest_commit_is_returned", "OWNS; 2 n1 COMMITS; 3 n1 REFUSED; 4 n1 KEEPS; 5 n1 ok offset-fetch"),
+    ("latest_commit_is_returned", "OWNS; 2 n1 COMMITS; 3 n1 COMMITS offset=6; 4 n1 REFUSED; 5 n1 ok offset-fetch offset=5"),
     ("no_partition_is_forgotten", "OWNS; 2-8 n1 ok await-assignments partitions=['t-0','t-1'] assignments={'a':['t-0']}"),
 ];
 
