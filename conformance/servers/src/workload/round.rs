@@ -51,6 +51,8 @@ pub(super) struct Round<'a> {
     pub(super) nodes: Option<u8>,
     /// How long faults are injected.
     pub(super) time: Duration,
+    /// How much longer, as long as a sequence has not been played.
+    pub(super) extension: Duration,
     /// Whether real clusters run one at a time.
     pub(super) is_alone: bool,
     pub(super) turns: Option<&'a Turns>,
@@ -163,7 +165,7 @@ pub(super) fn play<W: Workload>(
         can,
         goes_on,
         observer,
-        Instant::now() + round.time + OVERTIME * context.slowdown,
+        Instant::now() + round.time + round.extension + OVERTIME * context.slowdown,
     );
     let (mut inconclusive, mut was_overloaded) = (None, false);
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
@@ -241,7 +243,7 @@ async fn drive<W: Workload>(
     if round.turns.is_some() && !round.is_alone {
         end -= workload.time_of_later_faults().min(round.time / 5);
     }
-    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, end).await?;
+    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, (end, round.extension)).await?;
 
     nemesis.show("recovery and the last reads");
     workload.await_health(nemesis).await?;

@@ -29,6 +29,9 @@ const LONG_ROUND: Duration = Duration::from_secs(180);
 /// How long faults are injected by default. The whole suite should take five minutes at most.
 const LAUNCHED_TIME: Duration = Duration::from_secs(80);
 
+/// By default a lone cluster gets up to this much more time, to play the sequences that others would have played beside it.
+const LONE_EXTENSION: Duration = Duration::from_secs(280);
+
 /// How long someone else's cluster is under load by default.
 const SHARED_TIME: Duration = Duration::from_secs(15);
 
@@ -82,10 +85,12 @@ pub(super) fn run<W: Workload>(
     };
     let in_turn = time.div_duration_f64(longest).ceil().max(1.0);
     let turns = Turns::new(request.seed);
+    let extends = matches!(clusters, Clusters::Launched(_)) && !is_cheap && request.options.time.is_none();
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,
         time: time.div_f64(in_turn),
+        extension: if extends { LONE_EXTENSION } else { Duration::ZERO },
         is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
     };

@@ -58,24 +58,25 @@ struct Schedule<'a, 'n, W: Workload> {
     turns: Option<&'a Turns>,
 }
 
-/// Injects faults until `end`, and leaves none in effect.
+/// Injects faults until `end`, or up to `extension` longer until each sequence has been played. Leaves none in effect.
 pub(super) async fn run<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
     context: &Context<W::Op>,
     rng: Rng,
     turns: Option<&Turns>,
-    end: Instant,
+    (end, extension): (Instant, Duration),
 ) -> Result<(), Stop> {
     let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
     let possible = possible::<W>(nemesis, statuses);
     let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
     let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));
     let mut schedule = Schedule { workload, nemesis, statuses, rng, turns };
-    while Instant::now() < end {
+    let end_of = |draws: &Draws<'_>| if draws.has_drawn_all() { end } else { end + extension };
+    while let Some(left) = Some(end_of(&draws) - Instant::now()).filter(|left| !left.is_zero()) {
         if let Some(sequence) = draws.next(&mut schedule.rng) {
             let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
-            schedule.nemesis.show(&format!("{name}, {} s of faults left", (end - Instant::now()).as_secs()));
+            schedule.nemesis.show(&format!("{name}, at most {} s of faults left", left.as_secs()));
             // These record themselves, once they have got to their end.
             if !matches!(sequence, Sequence::CleanRestart | Sequence::StalledDisk | Sequence::Own(_)) {
                 statuses.record_sequence(name, None);

@@ -1,6 +1,6 @@
 //! The sequences of faults, and the order in which clusters play them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -101,17 +101,26 @@ pub(super) struct Draws<'a> {
     /// Each is listed as often as its weight says.
     possible: Vec<Sequence>,
     left: Vec<Sequence>,
+    undrawn: BTreeSet<Sequence>,
     turns: Option<&'a Turns>,
 }
 
 impl<'a> Draws<'a> {
     pub(super) fn new(weights: impl Iterator<Item = (Sequence, usize)>, turns: Option<&'a Turns>) -> Self {
-        let possible = weights.flat_map(|(sequence, weight)| vec![sequence; weight]).collect();
-        Self { possible, left: Vec::new(), turns }
+        let possible = Vec::from_iter(weights.flat_map(|(sequence, weight)| vec![sequence; weight]));
+        Self { undrawn: possible.iter().copied().collect(), possible, left: Vec::new(), turns }
+    }
+
+    pub(super) fn has_drawn_all(&self) -> bool {
+        self.undrawn.is_empty()
     }
 
     /// With turns, it is the one that the run has begun least often for its weight.
     pub(super) fn next(&mut self, rng: &mut Rng) -> Option<Sequence> {
+        self.draw(rng).inspect(|sequence| _ = self.undrawn.remove(sequence))
+    }
+
+    fn draw(&mut self, rng: &mut Rng) -> Option<Sequence> {
         if self.left.is_empty() {
             self.left.clone_from(&self.possible);
             rng.shuffle(&mut self.left);
@@ -156,6 +165,18 @@ mod tests {
         for counts in (0..200).map(|seed| played(seed, 5)) {
             assert_eq!((counts.len(), counts[&Sequence::Minority]), (SEQUENCES.len(), 2));
         }
+    }
+
+    #[test]
+    fn lone_cluster_draws_each_sequence_before_any_twice() {
+        let (turns, mut rng) = (Turns::new(1), Rng::with_seed(1));
+        let possible = SEQUENCES.iter().filter(|it| it.2 <= 3).map(|it| (it.0, it.4));
+        let mut draws = Draws::new(possible.clone(), Some(&turns));
+        for _ in possible {
+            assert!(!draws.has_drawn_all());
+            draws.next(&mut rng);
+        }
+        assert!(draws.has_drawn_all());
     }
 
     #[test]
