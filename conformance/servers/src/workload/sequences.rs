@@ -181,7 +181,8 @@ mod tests {
 
     #[test]
     fn longer_run_follows_the_weights() {
-        for counts in (0..200).map(|seed| played(seed, 17)) {
+        let twice_over = SEQUENCES.iter().map(|it| 2 * it.4).sum::<usize>().div_ceil(4);
+        for counts in (0..200).map(|seed| played(seed, twice_over)) {
             for (sequence, name, _, _, weight) in SEQUENCES {
                 assert!(counts[sequence].abs_diff(2 * weight) <= 1, "{name}: {counts:?}");
             }
