@@ -28,5 +28,5 @@ pub use guard::Scratch;
 pub use process::{Process, tail, tethered};
 pub use rustix::process::Signal;
 #[doc(hidden)]
-pub use stall::Stall;
+pub use stall::{DiskError, Stall};
 pub use tree::Tree;

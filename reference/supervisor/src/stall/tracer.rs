@@ -1,0 +1,121 @@
+//! Traces the system calls of a command's processes.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use nix::errno::Errno;
+use nix::sys::ptrace::{self, Options};
+use nix::sys::signal::Signal;
+use nix::sys::wait::{Id, WaitPidFlag as Flag, WaitStatus, waitid};
+use nix::unistd::Pid;
+
+use super::Stall;
+use crate::Tree;
+
+/// Each system call waits for the tracer twice.
+const POLL: Duration = Duration::from_micros(50);
+
+/// An earlier tracer lets go a moment after it has been joined.
+const ATTEMPTS: usize = 10;
+const RETRY: Duration = Duration::from_millis(10);
+
+/// Only this thread's tracees, and without waiting.
+const OWN: Flag = Flag::__WALL.union(Flag::__WNOTHREAD).union(Flag::WNOHANG);
+
+/// Decides what happens to each system call.
+pub(super) trait Handler: Send + 'static {
+    /// A thread stops as it enters a call, and again as it leaves. This must resume it or [`hold`] it, and `count` a call that it affects.
+    fn stopped(&mut self, thread: Pid, count: &dyn Fn()) -> nix::Result<()>;
+
+    /// Called before each look for an event.
+    fn poll(&mut self) -> nix::Result<()> {
+        Ok(())
+    }
+
+    /// A thread whose next stop the tracer must not miss, even if its time is up.
+    fn awaited(&self) -> Option<Pid> {
+        None
+    }
+}
+
+pub(super) fn spawn(tree: &Tree, time: Duration, mut handler: impl Handler) -> io::Result<Stall> {
+    let (tree, (keep, kept), (report, reported)) = (tree.clone(), mpsc::channel(), mpsc::channel());
+    let held = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&held);
+    let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
+        // The caller waits for this. After an error there is nothing to trace.
+        _ = report.send(attach(&tree));
+        let began = Instant::now();
+        let goes_on = || began.elapsed() < time && kept.try_recv() == Err(mpsc::TryRecvError::Empty);
+        trace(&tree, &mut handler, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
+    })?;
+    let stall = Stall { running: Some((keep, thread)), held };
+    reported.recv().map_err(io::Error::other)?.map(|()| stall)
+}
+
+/// Single threads may be exiting, or be traced already because their parent is.
+fn attach(tree: &Tree) -> io::Result<()> {
+    let options = Options::PTRACE_O_TRACESYSGOOD
+        | Options::PTRACE_O_TRACECLONE
+        | Options::PTRACE_O_TRACEFORK
+        | Options::PTRACE_O_TRACEVFORK;
+    let mut error = Errno::ESRCH;
+    for _ in 0..ATTEMPTS {
+        let ids = tree.threads().filter_map(|it| it.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
+        let results = ids.map(|id| ptrace::seize(id, options).and_then(|()| ptrace::interrupt(id)));
+        match results.reduce(Result::or) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(refusal)) => error = refusal,
+            None => {}
+        }
+        std::thread::sleep(RETRY);
+    }
+    Err(io::Error::other(format!("ptrace: {error}")))
+}
+
+/// An event is only looked at, unless it must not be reported again. So the end of the tracer loses no signal and no exit status.
+fn trace(tree: &Tree, handler: &mut impl Handler, count: &dyn Fn(), goes_on: impl Fn() -> bool) {
+    // A thread may be killed at any moment.
+    let is_fatal = |error| ![Errno::ESRCH, Errno::ECHILD].contains(&error);
+    while let Some(which) = if goes_on() { Some(Id::All) } else { handler.awaited().map(Id::Pid) } {
+        if handler.poll().is_err_and(is_fatal) {
+            break;
+        }
+        let handled = match waitid(which, OWN | Flag::WEXITED | Flag::WSTOPPED | Flag::WNOWAIT) {
+            Ok(WaitStatus::StillAlive) if handler.awaited().is_some_and(is_zombie) => break,
+            Ok(WaitStatus::StillAlive) => {
+                std::thread::sleep(POLL);
+                Ok(())
+            }
+            Ok(WaitStatus::PtraceSyscall(id)) => handler.stopped(id, count),
+            Ok(WaitStatus::PtraceEvent(id, signal, 0)) => ptrace::syscall(id, signal),
+            Ok(WaitStatus::PtraceEvent(id, Signal::SIGTRAP, _)) => ptrace::syscall(id, None),
+            Ok(WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..)) if id.as_raw() != tree.leader => {
+                waitid(Id::Pid(id), OWN | Flag::WEXITED).map(drop)
+            }
+            // The command has exited or is paused, or nix cannot name a signal.
+            _ => break,
+        };
+        if handled.is_err_and(is_fatal) {
+            break;
+        }
+    }
+}
+
+/// The exit of a process's first thread is not reported before those of the others.
+fn is_zombie(thread: Pid) -> bool {
+    fs::read_to_string(format!("/proc/{thread}/status")).is_ok_and(|status| status.contains("State:\tZ"))
+}
+
+/// Leaves a thread stopped.
+pub(super) fn hold(thread: Pid) -> nix::Result<()> {
+    waitid(Id::Pid(thread), OWN | Flag::WSTOPPED).map(drop)
+}
+
+/// What a thread has open under this descriptor.
+pub(super) fn path_of(thread: Pid, descriptor: u64) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()
+}
