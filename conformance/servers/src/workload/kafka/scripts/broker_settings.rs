@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use highwater_core::batch::BatchBuilder;
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
     ConsumerGroupHeartbeatRequest, FetchRequest, JoinGroupRequest, MetadataRequest,
 };
+use highwater_wire::{ApiKey, ErrorCode};
 use tokio::time::Instant;
 
 use super::connections::interrupted;
 use super::consumer_groups::Consumer;
+use super::frames::{frame, receive, send};
 use super::groups::Member;
 use super::records::batch_from;
 use super::script::{HOUR_MS, LONG_MS, Script};
@@ -230,6 +231,22 @@ pub(super) async fn idle_connections(s: &mut Script) -> Step {
         s.attempt.note_wait("a silent connection to be closed".to_owned())?;
         sleep_ms(200).await;
     }
+}
+
+/// A connection that stops within a request is idle too.
+pub(super) async fn unfinished_requests(s: &mut Script) -> Step {
+    s.needs_value(IDLE).await?;
+    let (request, mut streams) = (frame(ApiKey::ApiVersions.key(), 0, 7, &[]), Vec::new());
+    for sent in [0, 2, 4, request.len() - 1] {
+        streams.push((sent, Instant::now(), send(s, &[&request[..sent]]).await?));
+    }
+    for (sent, began, mut stream) in streams {
+        let step = format!("a connection that has sent {sent} bytes of a request");
+        s.attempt.note_wait(format!("the end of {step}"))?;
+        same(&format!("the response on {step}"), receive(&mut stream, 3).await, vec![])?;
+        has_taken(&format!("the life of {step}"), began, number(IDLE))?;
+    }
+    Ok(())
 }
 
 /// The controller elects the preferred leader by itself, once in each interval.

@@ -19,7 +19,7 @@ use crate::workload::scripts::{Step, same, sleep_ms};
 const RESPONSE_BYTES_MAX: u32 = 1 << 16;
 
 /// A request without a client id. `rest` begins with the header's tagged fields, if its version has them.
-fn frame(key: i16, version: i16, correlation: i32, rest: &[u8]) -> Vec<u8> {
+pub(super) fn frame(key: i16, version: i16, correlation: i32, rest: &[u8]) -> Vec<u8> {
     let header = [&key.to_be_bytes()[..], &version.to_be_bytes(), &correlation.to_be_bytes(), &[0xff; 2]];
     let request = [&header.concat(), rest].concat();
     [&(request.len() as u32).to_be_bytes()[..], &request].concat()

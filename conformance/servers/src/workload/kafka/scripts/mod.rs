@@ -275,7 +275,7 @@ pub(super) const LAST_SCRIPTS: Table<Script> = table! {
 
 /// These run while [`super::other_settings`] has changed the cluster.
 pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
-    RECORDS => broker_settings::{idle_connections, session_slots};
+    RECORDS => broker_settings::{idle_connections, unfinished_requests, session_slots};
     CLEANUP => broker_settings::{early_producer_expiry};
     TOPICS => broker_settings::{disabled_deletion, disabled_creation};
     REPLICAS => broker_settings::{leader_rebalance};

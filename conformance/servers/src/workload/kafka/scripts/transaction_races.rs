@@ -129,7 +129,7 @@ pub(super) async fn prepared_transaction(s: &mut Script) -> Step {
 /// In version 2, the next transaction's first write waits at the leader for the last marker. Only then must its producer retry.
 pub(super) async fn awaited_markers(s: &mut Script) -> Step {
     let mut producer = Producer::newest(s).await?;
-    let (leader, wait_ms) = (s.create_remote(1).await?[0], 1000);
+    s.create_remote(1).await?;
     producer.write(s, "a").await?;
     let rule = s.attempt.add_rule(&format!("hold all WriteTxnMarkers response topic={}", s.name))?;
     producer.end(s, true).await?;
@@ -137,9 +137,8 @@ pub(super) async fn awaited_markers(s: &mut Script) -> Step {
     // A slow response hides a leader that does not wait.
     for _ in 0..3 {
         let (write, began) = (producer.next_write(s, "b"), Instant::now());
-        let code = s.once(leader, write, wait_ms).await?.map(|(code, _)| code);
-        same("whether Produce succeeds before the last marker", code == Some(ErrorCode::NONE), false)?;
-        let is_early = code == Some(ErrorCode::CONCURRENT_TRANSACTIONS) && began.elapsed() < MARKER_WAIT;
+        s.gets("a write before the last marker", write, ErrorCode::CONCURRENT_TRANSACTIONS).await?;
+        let is_early = began.elapsed() < MARKER_WAIT;
         same("whether Produce is refused without a wait for the last marker", is_early, false)?;
     }
     drop(rule);
