@@ -179,6 +179,7 @@ impl Player {
             ExpectedOutcome::Fails => "no acknowledgement",
             ExpectedOutcome::Acknowledged | ExpectedOutcome::Anyhow => "its acknowledgement",
         };
-        Err(wrong(format!("it {outcome} {message}").trim_end().to_owned(), expected))
+        let colon = if matches!(outcome, Outcome::InDoubt) && !message.is_empty() { ":" } else { "" };
+        Err(wrong(format!("it {outcome}{colon} {message}").trim_end().to_owned(), expected))
     }
 }
