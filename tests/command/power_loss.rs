@@ -1,4 +1,4 @@
-//! Power losses on real processes. The slow tests need a temporary directory on ext4.
+//! Power losses and disk errors on real processes. The slow tests need a temporary directory on ext4.
 
 use std::fs;
 use std::path::Path;
@@ -69,10 +69,18 @@ const UNAWAITED_FLUSH: &str = "#include <pthread.h>
     static void *flush(void *file) { syscall(SYS_fsync, file); close((long) file); return 0; }
     int fsync(int file) { pthread_t it; return pthread_create(&it, 0, flush, (void *) (long) dup(file)) || pthread_detach(it); }";
 
-/// The report of a workload that fails on one server with this `fsync`.
-fn with_flushes(fsync: &str, launch: &str, flags: &str) -> String {
+const IGNORED_FLUSH_ERROR: &str = "#include <sys/syscall.h>
+    #include <unistd.h>
+    int fsync(int file) { syscall(SYS_fsync, file); return 0; }";
+
+const IGNORED_WRITE_ERROR: &str = "#include <sys/syscall.h>
+    #include <unistd.h>
+    long pwrite64(int file, const void *bytes, long size, long at) { syscall(SYS_pwrite64, file, bytes, size, at); return size; }";
+
+/// The report of a workload that fails on one server with these functions in place of the C library's.
+fn with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
     let home = scratch("home");
-    let source = &format!("{fsync} int fdatasync(int file) {{ return fsync(file); }}");
+    let source = &format!("{functions} int fdatasync(int file) {{ return fsync(file); }}");
     let built =
         fed(Command::new("cc").args("-shared -fPIC -o lazy.so -x c -".split(' ')).current_dir(&home), source);
     assert!(built.status.success(), "{}", text(&built));
@@ -90,7 +98,7 @@ fn with_flushes(fsync: &str, launch: &str, flags: &str) -> String {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_never_flushes_fails() {
     contains(
-        &with_flushes(NO_FLUSH, REFERENCE, "--workload-time 1s"),
+        &with_preloaded(NO_FLUSH, REFERENCE, "--workload-time 1s"),
         &["kill n1: a power loss", "clients/recovery/"],
     );
 }
@@ -98,14 +106,14 @@ fn slow_broker_that_never_flushes_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_never_flushes_fails() {
-    contains(&with_flushes(NO_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+    contains(&with_preloaded(NO_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_does_not_await_its_flushes_fails() {
     contains(
-        &with_flushes(UNAWAITED_FLUSH, REFERENCE, "--workload-time 1s"),
+        &with_preloaded(UNAWAITED_FLUSH, REFERENCE, "--workload-time 1s"),
         &["stall n1", "kill n1: a power loss", "clients/recovery/"],
     );
 }
@@ -113,5 +121,23 @@ fn slow_broker_that_does_not_await_its_flushes_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
-    contains(&with_flushes(UNAWAITED_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+    contains(&with_preloaded(UNAWAITED_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_ignores_a_failed_flush_fails() {
+    contains(
+        &with_preloaded(IGNORED_FLUSH_ERROR, REFERENCE, "--workload-time 1s --seed 2"),
+        &["disk error at n1: flushes that failed", "clients/recovery/"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_ignores_a_full_disk_fails() {
+    contains(
+        &with_preloaded(IGNORED_WRITE_ERROR, REFERENCE, "--workload-time 1s"),
+        &["disk error at n1: writes to a full disk", "clients/recovery/"],
+    );
 }

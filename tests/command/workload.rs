@@ -152,10 +152,14 @@ fn stored_history_with_transactions_holds_unless_its_commit_is_an_abort() {
 }
 
 #[test]
-fn stored_history_with_a_stalled_disk_is_read() {
-    let stored = include_str!("../formats/v12/histories/zookeeper.jsonl");
-    contains(stored, &[r#""action":"stall""#]);
-    contains(&text(&fed(&mut command(&["history", "-"]), stored)), &["holds"]);
+fn stored_histories_with_faults_of_disks_are_read() {
+    for (stored, action) in [
+        (include_str!("../formats/v12/histories/zookeeper.jsonl"), "stall"),
+        (include_str!("../formats/v13/histories/zookeeper.jsonl"), "disk-error"),
+    ] {
+        contains(stored, &[&format!(r#""action":"{action}""#)]);
+        contains(&text(&fed(&mut command(&["history", "-"]), stored)), &["holds"]);
+    }
 }
 
 #[test]
@@ -173,9 +177,14 @@ fn history_that_is_empty_or_cut_off_does_not_pass() {
 
 /// The report of a run that fails on one coordination server, whose zoo.cfg `sed` has edited.
 fn on_one_server(edits: &str, flags: &str) -> String {
+    after_script(&"sed -i 'EDITS' {{dir}}/zoo.cfg".replace("EDITS", edits), flags)
+}
+
+/// Likewise, with a script that runs before each start.
+fn after_script(script: &str, flags: &str) -> String {
     let home = scratch("home");
-    let deaf = r#"command = "sed -i 'EDITS' {{dir}}/zoo.cfg; exec {{program}} coordination {{dir}}/zoo.cfg""#
-        .replace("EDITS", edits);
+    let deaf =
+        "command = '''SCRIPT; exec {{program}} coordination {{dir}}/zoo.cfg'''".replace("SCRIPT", script);
     let lines = COORDINATION.lines().map(|line| if line.starts_with("command =") { &deaf } else { line });
     fs::write(home.join("mine.toml"), format!("nodes = 1\n{}", lines.collect::<Vec<_>>().join("\n")))
         .expect("a launch file");
@@ -198,6 +207,22 @@ fn slow_accepted_failure_of_a_script_does_not_hide_another() {
 fn slow_server_that_takes_no_snapshots_fails() {
     let printed = on_one_server("s/^snapCount=.*/snapCount=99999999/; /snapSizeLimit/d", "--seed 2");
     contains(&printed, &["coordination/snapshot/3", "n1 has 0 after"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_server_that_purges_nothing_fails() {
+    let printed = on_one_server("/purgeInterval/d", "--seed 2");
+    contains(&printed, &["coordination/snapshot/4", "it still has"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_server_that_takes_damage_for_the_end_of_its_log_fails() {
+    let truncate = "grep -rabo log-value-41 {{data}} | while IFS=: read file at _; do
+        truncate -s $at $file; rm -f $(dirname $file)/flushed; done";
+    let printed = after_script(truncate, "--seed 1");
+    contains(&printed, &["clients/recovery/10", "with a flipped bit in its log, n1 returns NoNode"]);
 }
 
 #[test]

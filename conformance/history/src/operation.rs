@@ -126,11 +126,17 @@ pub enum Action {
     Recovered,
     /// Holds the flushes of a node's files, until the fault's end.
     Stall,
+    /// Fails writes or flushes of a node's files. It may have exited or stopped serving by the fault's end.
+    #[serde(rename = "disk-error")]
+    DiskError,
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format!("{:?}", self.action).to_lowercase())?;
+        match self.action {
+            Action::DiskError => f.write_str("disk error at")?,
+            action => f.write_str(&format!("{action:?}").to_lowercase())?,
+        }
         self.nodes.iter().try_for_each(|node| write!(f, " n{node}"))?;
         for &(from, to) in &self.links {
             match self.links.contains(&(to, from)) {

@@ -177,6 +177,7 @@ impl Lanes<'_> {
             Action::Wipe => (Mark::Restart, "starts with an empty disk"),
             Action::Pause => (Mark::Timeout, "is paused"),
             Action::Stall => (Mark::Timeout, "cannot flush"),
+            Action::DiskError => (Mark::Timeout, "gets disk errors"),
             Action::Resume => (Mark::Plain, "resumes"),
             Action::Cut => (Mark::Expire, "cannot reach"),
             Action::Heal => (Mark::Plain, "reaches"),

@@ -58,10 +58,9 @@ fn cluster(launch: &Launch) -> Result<(), String> {
     if launch.name.is_empty() || launch.name.contains(char::is_control) {
         return Err(format!("name: found {:?}, expected a name on one line", launch.name));
     }
-    if !launch.survives(Injected::Kill)
-        && (launch.survives(Injected::Stop) || launch.survives(Injected::Wipe))
-    {
-        return Err("faults: \"stop\" and \"wipe\" need \"kill\"; add it".to_owned());
+    let restarting = [Injected::Stop, Injected::Wipe, Injected::DiskError, Injected::Corruption];
+    if !launch.survives(Injected::Kill) && restarting.into_iter().any(|fault| launch.survives(fault)) {
+        return Err(r#"faults: "stop", "wipe", "disk-error" and "corruption" need "kill"; add it"#.to_owned());
     }
     if !file.topic_prefix.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
         return Err(format!(

@@ -21,6 +21,7 @@ pub(crate) struct File {
     pub(crate) nodes: Option<Sizes>,
     pub(crate) single_process: bool,
     pub(crate) faults: Option<Vec<Injected>>,
+    pub(crate) transient_disk_errors: Option<bool>,
     pub(crate) power_loss: Option<PowerLoss>,
     pub(crate) capabilities: Vec<Feature>,
     pub(crate) cuts: Option<Vec<Method>>,
@@ -52,13 +53,15 @@ pub(crate) enum Sizes {
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Injected {
     Kill,
     Stop,
     Pause,
     Wipe,
     Cut,
+    DiskError,
+    Corruption,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

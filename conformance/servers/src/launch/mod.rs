@@ -176,7 +176,7 @@ impl Launch {
         (1..).take(self.sizes().into_iter().min().unwrap_or(1)).collect()
     }
 
-    fn survives(&self, fault: Injected) -> bool {
+    pub(crate) fn survives(&self, fault: Injected) -> bool {
         !self.file.single_process && self.file.faults.as_ref().is_none_or(|faults| faults.contains(&fault))
     }
 

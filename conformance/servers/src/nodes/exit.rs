@@ -1,7 +1,9 @@
 //! What the exit status of a node says about the cause.
 
+use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const SIGKILL: i32 = 9;
 
@@ -28,6 +30,16 @@ impl From<ExitStatus> for Exit {
             Some(signal) if status.code().is_none() || CRASHES.contains(&signal) => Self::Crashed,
             _ => Self::Other,
         }
+    }
+}
+
+/// The nodes whose current processes may exit, because their disks have failed. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AllowedExits(Arc<Mutex<BTreeSet<i32>>>);
+
+impl AllowedExits {
+    pub(crate) fn nodes(&self) -> MutexGuard<'_, BTreeSet<i32>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -24,12 +24,12 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Scratch, Signal, Tree};
 
 use crate::faults::Injection;
-use crate::launch::file::{Method, PowerLoss};
+use crate::launch::file::{Injected, Method, PowerLoss};
 use crate::launch::scope::{Format, LaterSettings, Layout, ProcessRef, identity};
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, Place};
 use cuts::Cuts;
-pub(crate) use exit::Exit;
+pub(crate) use exit::{AllowedExits, Exit};
 pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
@@ -74,6 +74,7 @@ pub(crate) struct Nodes {
     pub(crate) is_used: bool,
     /// How the process ended that [`Self::check`] last reported.
     pub(crate) exit: Option<Exit>,
+    pub(crate) allowed_exits: AllowedExits,
     /// Set once a scenario or a workload uses them.
     spin_watch: Option<SpinWatch>,
     // Fields are dropped in this order: processes before their network and their files.
@@ -135,6 +136,7 @@ impl Nodes {
             peers: BTreeMap::new(),
             is_used: false,
             exit: None,
+            allowed_exits: AllowedExits::default(),
             spin_watch: None,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
@@ -258,6 +260,27 @@ impl Nodes {
         self.processes.contains_key(&self.server_of(id)) && !self.paused.contains(&id)
     }
 
+    /// For a node in [`Self::allowed_exits`].
+    pub(crate) fn has_exited(&mut self, id: i32) -> Result<bool, Fault> {
+        let who = ProcessRef::Node(id);
+        let ended = self.processes.get_mut(&who).ok_or_else(|| is_down(id))?.ended();
+        ended.map(|status| status.is_some()).map_err(|error| self.in_unknown_state(who, &error))
+    }
+
+    fn in_unknown_state(&self, who: ProcessRef, error: &io::Error) -> Fault {
+        self.instance(who).broken(format!("is in an unknown state: {error}"))
+    }
+
+    /// Whether the launch file allows this fault.
+    pub(crate) fn survive(&self, fault: Injected) -> bool {
+        self.launch.survives(fault)
+    }
+
+    /// Whether a node may run on after a disk error. ZooKeeper 3.9.5 then leaves a hole in its log (ZOOKEEPER-4882).
+    pub(crate) fn survive_transient_disk_errors(&self) -> bool {
+        self.launch.file.transient_disk_errors.unwrap_or(!self.launch.is_ensemble())
+    }
+
     /// Whether links can be cut.
     pub(crate) fn is_linked(&self) -> bool {
         self.cuts.is_some()
@@ -277,17 +300,18 @@ impl Nodes {
     /// If a node or service exited unexpectedly, a cut leaks, or the cluster must leave the machine to [another](spinning).
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
         self.processes.keys().try_for_each(|who| self.instance(*who).limit_output())?;
-        let mut all = self.processes.iter_mut();
+        let may_exit =
+            |who: &ProcessRef| matches!(who, ProcessRef::Node(id) if self.allowed_exits.nodes().contains(id));
+        let mut all = self.processes.iter_mut().filter(|(who, _)| !may_exit(who));
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
             return self.check_spinning().and_then(|()| self.audit_if_due());
         };
         self.processes.remove(&who);
         self.exit = ended.as_ref().ok().map(|status| Exit::from(*status));
-        let instance = self.instance(who);
         Err(match ended {
-            Ok(status) => instance.died(status, !self.is_used),
-            Err(error) => instance.broken(format!("is in an unknown state: {error}")),
+            Ok(status) => self.instance(who).died(status, !self.is_used),
+            Err(error) => self.in_unknown_state(who, &error),
         })
     }
 
@@ -343,6 +367,7 @@ impl Nodes {
     /// Ends a node's process using `how`, and forgets it.
     fn end<T>(&mut self, id: i32, how: impl FnOnce(&mut Process) -> io::Result<T>) -> Result<T, Fault> {
         self.paused.remove(&id);
+        self.allowed_exits.nodes().remove(&id);
         let mut process = self.processes.remove(&ProcessRef::Node(id)).ok_or_else(|| is_down(id))?;
         let ended = how(&mut process);
         self.cuts.iter().for_each(|cuts| cuts.owners.set(id, None));

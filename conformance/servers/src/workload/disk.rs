@@ -1,16 +1,18 @@
-//! Stalls the disk of a real node. A server that responds just before it flushes is otherwise too quick for a power loss.
+//! Stalls or fails the disk of a real node. A server that responds just before it flushes is otherwise too quick for a power loss.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::{Action, Fault, Node, Protocol};
-use highwater_supervisor::{Stall, Tree};
+use highwater_supervisor::{DiskError, Stall, Tree};
 use scopeguard::ScopeGuard;
 use tokio::time::{Instant, sleep};
 
 use super::Context;
 use crate::log_names::place;
+use crate::nodes::AllowedExits;
 use crate::power_loss;
 
 /// Time for a node to begin its flush, and then to respond without it. A slower one may pass although it is wrong.
@@ -24,13 +26,53 @@ pub(super) const SLOW_FLUSH: Duration = Duration::from_millis(200);
 pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
 
 /// The files whose flushes are held.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Held {
     All,
     /// Those with the names of Kafka's and ZooKeeper's logs. The node can still store its epoch and its vote.
     Logs,
     /// Likewise, but the first flush is only slow. What arrives during it must wait for the next.
     LogsAfterFirst,
+    /// Nothing is held, and these files get errors. See [`Disk::fail`].
+    Failing(DiskError, fn(&Path) -> bool),
+}
+
+/// The sequence in which played peers meet errors.
+pub(super) const PLAYED_ERRORS: &str = "played-disk-errors";
+
+/// Why a sequence with errors has shown nothing.
+const NOTHING_FAILED: &str = "no write or flush of a file under {{dir}} could be made to fail";
+
+impl Held {
+    /// Follows "its disk".
+    pub(super) fn state(self) -> &'static str {
+        match self {
+            Self::Failing(DiskError::Full, _) => "was full",
+            Self::Failing(..) => "failed to flush",
+            _ => "stalled",
+        }
+    }
+
+    pub(super) fn has_errors(self) -> bool {
+        matches!(self, Self::Failing(..))
+    }
+}
+
+impl<P> Context<P> {
+    /// Each error costs a restart, so clusters that run at once share them out.
+    pub(super) fn disk_errors(&self) -> &'static [DiskError] {
+        let first = (self.seed / 2 % 2) as usize;
+        &[DiskError::Full, DiskError::FailedFlush, DiskError::Full]
+            [first..=first + usize::from(self.is_alone)]
+    }
+}
+
+pub(super) fn any_file(_: &Path) -> bool {
+    true
+}
+
+pub(super) fn is_log(path: &Path) -> bool {
+    path.file_name().and_then(|name| place(name.to_str()?)).is_some()
 }
 
 /// That of a node's current processes.
@@ -38,8 +80,10 @@ pub(super) enum Held {
 pub(super) struct Disk<P> {
     pub(super) node: Node,
     pub(super) processes: Tree,
-    /// The directory, if it can lose power.
-    pub(super) data: Option<PathBuf>,
+    /// Its `{{dir}}`.
+    pub(super) directory: PathBuf,
+    pub(super) can_lose_power: bool,
+    pub(super) allowed_exits: AllowedExits,
     pub(super) context: Context<P>,
 }
 
@@ -49,35 +93,80 @@ pub(super) type RecordedStall = ScopeGuard<Stall, Box<dyn FnOnce(Stall)>>;
 impl<P: Protocol> Disk<P> {
     /// Only for a node that has nothing to log. See [`power_loss::free_preallocated`].
     pub(super) fn free_preallocated(&self) {
-        if let Some(Err(error)) = self.data.as_deref().map(power_loss::free_preallocated) {
+        if self.can_lose_power
+            && let Err(error) = power_loss::free_preallocated(&self.directory.join("data"))
+        {
             self.context.statuses.leave_out(format!("power losses in preallocated space ({error})"));
         }
     }
 
     /// If that is not possible, the report says why.
     pub(super) fn stall(&self, held: Held) -> Option<RecordedStall> {
-        let chosen: fn(&Path) -> bool = match held {
-            Held::All => |_| true,
-            Held::Logs | Held::LogsAfterFirst => {
-                |path| path.file_name().and_then(|name| place(name.to_str()?)).is_some()
-            }
+        let (chosen, first): (fn(&Path) -> bool, _) = match held {
+            Held::All => (any_file, None),
+            Held::Logs => (is_log, None),
+            Held::LogsAfterFirst => (is_log, Some(SLOW_FLUSH)),
+            Held::Failing(error, chosen) => return self.fail(error, chosen),
         };
-        let leave_out = |error| {
-            self.context
-                .statuses
-                .leave_out(format!("stalled disks ({error}; the suite must be able to trace the nodes)"))
+        let stall = Stall::begin(&self.processes, STALL_MAX, chosen, first);
+        let stall = stall.map_err(|error| self.leave_out("stalled disks", &error)).ok()?;
+        Some(self.record(Action::Stall, stall, |count| format!("flushes that were held: {count}")))
+    }
+
+    /// Fails the calls on the files in its directory that are `chosen`. The node may then exit or stop serving, so it must be killed.
+    pub(super) fn fail(
+        &self,
+        error: DiskError,
+        mut chosen: impl FnMut(&Path) -> bool + Send + 'static,
+    ) -> Option<RecordedStall> {
+        // The kernel names open files without symbolic links.
+        let directory = self.directory.canonicalize().unwrap_or_else(|_| self.directory.clone());
+        let first = Arc::new(OnceLock::new());
+        let (noted, node, allowed_exits) = (Arc::clone(&first), self.node, self.allowed_exits.clone());
+        let fails = move |path: &Path| {
+            let Some(path) = path.strip_prefix(&directory).ok().filter(|path| chosen(path)) else {
+                return false;
+            };
+            noted.get_or_init(|| path.to_owned());
+            allowed_exits.nodes().insert(node);
+            true
         };
-        let first = (held == Held::LogsAfterFirst).then_some(SLOW_FLUSH);
-        let stall = Stall::begin(&self.processes, STALL_MAX, chosen, first).map_err(leave_out).ok()?;
+        let stall = Stall::failing(&self.processes, STALL_MAX, Box::new(fails), error);
+        let stall = stall.map_err(|error| self.leave_out("disk errors", &error)).ok()?;
+        let calls = if error == DiskError::Full { "writes to a full disk" } else { "flushes that failed" };
+        Some(self.record(Action::DiskError, stall, move |count| match first.get() {
+            Some(path) => format!("{calls}: {count}, beginning with {}", path.display()),
+            None => format!("{calls}: 0"),
+        }))
+    }
+
+    /// Whether a call of its current processes has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.allowed_exits.nodes().contains(&self.node)
+    }
+
+    /// Notes a sequence as played if so.
+    pub(super) fn record_errors(&self, sequence: &str) {
+        self.context.statuses.record_sequence(sequence, (!self.has_failed()).then(|| NOTHING_FAILED.into()));
+    }
+
+    fn leave_out(&self, what: &str, error: &std::io::Error) {
+        self.context
+            .statuses
+            .leave_out(format!("{what} ({error}; the suite must be able to trace the nodes)"));
+    }
+
+    fn record(
+        &self,
+        action: Action,
+        stall: Stall,
+        text: impl FnOnce(usize) -> String + 'static,
+    ) -> RecordedStall {
         let node = self.node;
-        let fault = move |text| {
-            P::from_fault(Fault { action: Action::Stall, nodes: vec![node], links: Vec::new(), text })
-        };
+        let fault = move |text| P::from_fault(Fault { action, nodes: vec![node], links: Vec::new(), text });
         let pending = self.context.recorder.begin("", None, fault(None));
-        let end = move |stall: Stall| {
-            pending.ok(|op| *op = fault(Some(format!("flushes that were held: {}", stall.held()))))
-        };
-        Some(scopeguard::guard(stall, Box::new(end)))
+        let end = move |stall: Stall| pending.ok(|op| *op = fault(Some(text(stall.held()))));
+        scopeguard::guard(stall, Box::new(end))
     }
 }
 
@@ -85,6 +174,7 @@ impl<P: Protocol> Disk<P> {
 pub(super) type Early<T> = Option<(T, Vec<RecordedStall>)>;
 
 /// Plays a step that must wait for a flush. If it does not, the disks are still stalled when this returns.
+/// With errors the step need not end, and may fail.
 pub(super) async fn during_stall<P: Protocol, T, E>(
     disks: impl IntoIterator<Item = Disk<P>>,
     held: Held,
@@ -100,12 +190,16 @@ pub(super) async fn during_stall<P: Protocol, T, E>(
         while began.elapsed() < UNTIL_FLUSH && stalls.iter().all(|it| it.held() == 0) {
             sleep(EARLY / 20).await;
         }
-        sleep(EARLY).await;
+        // The first call that fails is slow.
+        sleep(if held.has_errors() { EARLY * 3 / 2 } else { EARLY }).await;
     };
     tokio::select! {
-        result = &mut step => return Ok(Some((result?, stalls))),
+        result = &mut step => return match result {
+            Err(_) if held.has_errors() => Ok(None),
+            result => Ok(Some((result?, stalls))),
+        },
         () = has_waited => {}
     }
     drop(stalls);
-    step.await.map(|_| None)
+    if held.has_errors() { Ok(None) } else { step.await.map(|_| None) }
 }

@@ -11,8 +11,10 @@
 //! - Every request that may have left is in the history, also one that was still waiting when the round ended.
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
+mod corruption;
 mod deadline;
 mod disk;
+mod disk_errors;
 mod early_end;
 mod files;
 mod kafka;
@@ -155,6 +157,8 @@ struct Context<T> {
     has_voter_changes: bool,
     /// Whether the coordinators' topics need all their replicas during the faults.
     has_strict_coordinators: bool,
+    /// Whether real clusters run one at a time.
+    is_alone: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.
     slowdown: u32,
 }

@@ -156,6 +156,7 @@ pub(super) fn play<W: Workload>(
         has_voter_changes: round.seed % 3 == 1,
         // These clusters have three or more nodes.
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
+        is_alone: round.is_alone,
         slowdown: if round.is_alone { 2 } else { 1 },
     };
     let recorder = context.recorder.clone();

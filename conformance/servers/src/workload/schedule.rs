@@ -12,7 +12,7 @@ use super::disk::{Held, STALL_MAX};
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
-    Workload, early_end,
+    Workload, disk_errors, early_end,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -78,7 +78,10 @@ pub(super) async fn run<W: Workload>(
             let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
             schedule.nemesis.show(&format!("{name}, at most {} s of faults left", left.as_secs()));
             // These record themselves, once they have got to their end.
-            if !matches!(sequence, Sequence::CleanRestart | Sequence::StalledDisk | Sequence::Own(_)) {
+            if !matches!(
+                sequence,
+                Sequence::CleanRestart | Sequence::StalledDisk | Sequence::DiskErrors | Sequence::Own(_)
+            ) {
                 statuses.record_sequence(name, None);
             }
             if sequence != Sequence::Messages
@@ -131,9 +134,12 @@ fn possible<W: Workload>(
     let (size, has_proxies, mut possible) = (nemesis.all().len(), nemesis.has_proxies(), Vec::new());
     for &(sequence, name, nodes, needs, weight) in SEQUENCES {
         let needs_proxies = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
-        if sequence == Sequence::StalledDisk
-            && let Err(why) = nemesis.disk(nemesis.all()[0])
-        {
+        let lack = match sequence {
+            Sequence::StalledDisk => nemesis.disk(nemesis.all()[0]).err(),
+            Sequence::DiskErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
+            _ => None,
+        };
+        if let Some(why) = lack {
             statuses.record_sequence(name, Some(why));
         } else if size >= nodes
             && needs.iter().all(|need| nemesis.can(*need))
@@ -531,6 +537,14 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::StalledDisk => self.stall_disks(&role, leader, follower).await?,
+            Sequence::DiskErrors => {
+                self.await_health().await?;
+                let node = self.any(&[leader, follower]);
+                disk_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                // Clients read what its own files have, before another fault has it synchronise again.
+                self.nemesis.repair()?;
+                self.await_health().await?;
+            }
             Sequence::NeededController => self.need_deposed_controller().await?,
             Sequence::Minority => self.isolate_minority(&role, leader).await?,
             // A clean shutdown waits for the quorum.

@@ -40,6 +40,8 @@ pub(super) enum Sequence {
     TornWrite,
     /// Nodes cannot flush, while they are killed or their leader changes.
     StalledDisk,
+    /// Writes or flushes of one node fail.
+    DiskErrors,
     /// Random links are cut.
     Partition,
     /// The leader is cut off with as many nodes as are no quorum, and one of those may restart.
@@ -70,6 +72,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::Outage, "outage", 1, &[Processes], 1),
     (Sequence::TornWrite, "torn-write", 1, &[Processes], 1),
     (Sequence::StalledDisk, "stalled-disk", 1, &[Processes], 3),
+    (Sequence::DiskErrors, "disk-errors", 1, &[Processes], 3),
     (Sequence::Partition, "partition", 2, &[Links], 2),
     (Sequence::Minority, "minority", 4, &[Links], 1),
     (Sequence::CleanRestart, "clean-restart", 1, &[GracefulStop], 1),
@@ -162,7 +165,7 @@ mod tests {
 
     #[test]
     fn short_run_plays_every_sequence_and_a_minority_on_each_large_cluster() {
-        for counts in (0..200).map(|seed| played(seed, 5)) {
+        for counts in (0..200).map(|seed| played(seed, 6)) {
             assert_eq!((counts.len(), counts[&Sequence::Minority]), (SEQUENCES.len(), 2));
         }
     }

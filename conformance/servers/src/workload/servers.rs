@@ -53,12 +53,14 @@ impl Servers {
     }
 
     pub(super) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+        let id = node.0.into();
+        let may_have_stopped = self.launched().is_some_and(|it| it.allowed_exits.nodes().contains(&id));
         match self {
             Self::Launched(nodes) => nodes.inject(node, injection),
             Self::Simulated(nodes) => nodes.inject(node, injection),
         }?;
         if let (Injection::Kill, Some(messages)) = (injection, self.messages()) {
-            messages.killed(node.0.into());
+            if may_have_stopped { messages.stopped(id, false) } else { messages.killed(id) }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
-//! Finds a node's files. After a kill, leaves among them what it could have left, had it died in the middle of a write.
+//! Finds a node's files. After a kill, leaves among them what it could have left, had it died in the middle of a write. After a stop, damages them.
 
 pub(super) mod compaction;
+pub(super) mod damage;
 pub(super) mod torn;
 
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ pub(super) trait Files {
     fn write(&self, path: &str, position: u64, bytes: &[u8]) -> io::Result<()>;
     /// The file survives a power loss.
     fn create(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
+    fn remove(&self, path: &str) -> io::Result<()>;
 }
 
 impl Files for PathBuf {
@@ -54,6 +56,10 @@ impl Files for PathBuf {
         file.write_all_at(bytes, 0)?;
         file.sync_data()
     }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        fs::remove_file(self.join(path))
+    }
 }
 
 impl Files for SimulatedDisk {
@@ -75,6 +81,10 @@ impl Files for SimulatedDisk {
         file.sync()?;
         self.sync_directory(parent(path))
     }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        Disk::remove(self, path)
+    }
 }
 
 /// The path and the sorted names of each folder that has a name of some kind, unless a folder above it has one.
@@ -92,9 +102,15 @@ fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, 
     found
 }
 
+/// The first zxids of a server's log files.
+pub(super) fn zookeeper_logs(files: &dyn Files) -> BTreeSet<u64> {
+    let names = folders_with(files, |name| zxid(name, "log.").is_some()).into_iter().flat_map(|it| it.1);
+    names.filter_map(|name| zxid(&name, "log.")).collect()
+}
+
 /// The zxids of a server's snapshots, compressed or not. `None` if it has no log with ZooKeeper's name.
 pub(super) fn zookeeper_snapshots(files: &dyn Files) -> Option<BTreeSet<u64>> {
-    folders_with(files, |name| zxid(name, "log.").is_some()).first()?;
+    zookeeper_logs(files).first()?;
     let names = folders_with(files, |name| name.starts_with("snapshot.")).into_iter().flat_map(|it| it.1);
     Some(
         names

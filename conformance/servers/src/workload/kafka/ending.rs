@@ -19,9 +19,9 @@ use super::sessions::Reader;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
-    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, hanging, last_settings, members,
-    minority, opposite_defaults, other_settings, peers, reassignments, reconfiguration, retention, scripts,
-    settling, strict_offsets, transactions, unregistration, voters,
+    Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, batches, commits, corruption, hanging, last_settings,
+    members, minority, opposite_defaults, other_settings, peers, reassignments, reconfiguration, retention,
+    scripts, settling, strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload, early_end};
@@ -85,6 +85,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.kafka.readers.get(hanging::NAME).inspect(|task| task.abort());
     early_end::close_history(&ending.client.shared.context, ending.nemesis)?;
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;
+    corruption::damage_snapshot(&ending.kafka, ending.nemesis).await?;
     minority::run(&ending.kafka, ending.nemesis).await?;
     scripts::run(&ending.kafka, ending.nemesis).await?;
     last_faults(&ending.kafka, ending.nemesis).await
@@ -149,6 +150,7 @@ impl Ending<'_, '_> {
         // A clean shutdown flushes all logs.
         if self.nemesis.stop(*node).await? {
             self.nemesis.power_off(*node)?;
+            corruption::remove_indexes(&mut self.client, self.nemesis, *node)?;
         }
         self.nemesis.start(&[*node])?;
         self.kafka.await_health(self.nemesis).await?;
@@ -369,7 +371,9 @@ impl Ending<'_, '_> {
             .filter(|other| Some(*other) != view.leader);
         let others: Vec<Node> = ahead.take(at_most - 1).chain(view.leader).collect();
         for other in others.iter() {
-            self.nemesis.stop(*other).await?;
+            if self.nemesis.stop(*other).await? {
+                corruption::remove_indexes(&mut self.client, self.nemesis, *other)?;
+            }
         }
         self.nemesis.start(&others)?;
         self.kafka.await_health(self.nemesis).await?;

@@ -7,6 +7,7 @@ mod batches;
 mod client;
 mod commits;
 mod consumer_members;
+mod corruption;
 mod ending;
 mod epochs;
 mod errors;

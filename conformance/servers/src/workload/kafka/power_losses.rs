@@ -1,5 +1,6 @@
 //! The power losses that Kafka promises to survive, although it acknowledges records without a flush.
 
+use std::path::Path;
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
@@ -12,7 +13,7 @@ use super::lookups::range;
 use super::producers::{Batch, produce};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::{Kafka, admin, batches};
-use crate::workload::disk::{Held, during_stall};
+use crate::workload::disk::{Held, during_stall, is_log};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::FAILOVER;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
@@ -31,6 +32,8 @@ const LARGE_BATCH: usize = 500;
 
 /// Kafka's sole voter commits just before it flushes.
 const FLUSHING: Duration = Duration::from_millis(200);
+
+const TOPIC: &str = "flushed";
 
 const LOST_TAIL: &str = "lost-tail";
 
@@ -106,6 +109,16 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     nemesis.sleep(FLUSHING).await?;
     nemesis.wait_for(TIMEOUT, async || controller().is_some()).await?;
     let former = controller().filter(|_| nemesis.voters() >= 3);
+    // One more write meets errors. It counts only if it is acknowledged.
+    let disks = Vec::from_iter(nemesis.all().into_iter().filter_map(|node| nemesis.failing_disk(node).ok()));
+    if early.is_none() && !disks.is_empty() {
+        let written = async {
+            acknowledged += write(&mut client, &partition, LARGE_BATCH).await?;
+            Ok::<_, String>(())
+        };
+        let error = kafka.shared.context.disk_errors()[0];
+        early = during_stall(disks, Held::Failing(error, is_own_log), written).await.unwrap_or_default();
+    }
     nemesis.crash(&nemesis.all())?;
     drop(early);
     // The quorum's followers must have flushed too, so one of them is to lead.
@@ -140,9 +153,13 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     nemesis.until(&format!("the deletion of {}", partition.topic), delete).await.map(Ok)
 }
 
+fn is_own_log(path: &Path) -> bool {
+    is_log(path) && path.parent().is_some_and(|folder| folder.to_string_lossy().contains(TOPIC))
+}
+
 async fn create(client: &mut Client) -> Result<Partition, Failure> {
     let context = &client.shared.context;
-    let (name, replicas) = (format!("{}flushed", context.prefix), context.nodes().len());
+    let (name, replicas) = (format!("{}{TOPIC}", context.prefix), context.nodes().len());
     let (padding, node) = (admin::metadata_records(&name, PADDING, 0), client.any_node());
     if let Err(failure) = client.ask(node, padding, i16::MAX, TIMEOUT).await {
         client.leave_out("padding the metadata log before a power loss", &failure);

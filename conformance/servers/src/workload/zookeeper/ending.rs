@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::requests::{on, sync, with_stat};
 use super::session::{Reply, Session};
+use super::snapshots::NEW_SNAPSHOTS;
 use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
 use crate::workload::own_rule::OwnRule;
 use crate::workload::schedule::rule_for;
@@ -238,7 +239,7 @@ impl ZooKeeper {
         let znodes = self.read_trees(nemesis, &all).await?;
         self.await_expiry(nemesis, znodes).await?;
         if !self.context.is_shared {
-            let taken = self.await_snapshots(nemesis).await?;
+            let taken = self.await_snapshots(nemesis, NEW_SNAPSHOTS).await?;
             self.context.statuses.record_sequence("new-snapshots", taken.err());
             self.drop_busy_connections(nemesis).await?;
             self.fill_buffers(nemesis).await?;

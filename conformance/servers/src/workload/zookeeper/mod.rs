@@ -7,6 +7,7 @@
 mod clients;
 mod codec;
 mod connection;
+mod corruption;
 mod ending;
 mod idle_watchers;
 mod limits;
@@ -33,11 +34,11 @@ use tokio::time::{Instant, sleep};
 
 use super::recorder::lock;
 use super::schedule::Cause;
-use super::{Completed, Context, Nemesis, Stop, Workload};
+use super::{Completed, Context, Nemesis, Stop, Workload, early_end};
 use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
-use session::Session;
+use session::{Reply, Session};
 
 /// How often each server is asked whether it leads.
 const POLL: Duration = Duration::from_millis(100);
@@ -64,6 +65,7 @@ const CONNECTIONS_MAX: usize = 300;
 const LOG_DIRECTORY: &str = "dataLogDir";
 
 const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
+const RETAINED_SNAPSHOTS: &str = "autopurge.snapRetainCount";
 
 /// The setting for the user who may do anything, and `super` with the usual password.
 const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";
@@ -106,6 +108,12 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
         before = zxid;
         sleep(POLL * context.slowdown).await;
     }
+}
+
+/// An earlier attempt may have created some of the znodes.
+fn are_created(replies: Vec<Reply>) -> Result<(), String> {
+    let error = replies.into_iter().filter_map(|reply| reply.error).find(|error| error != "NodeExists");
+    error.map_or(Ok(()), |error| Err(format!("create: {error}")))
 }
 
 impl Workload for ZooKeeper {
@@ -175,6 +183,9 @@ impl Workload for ZooKeeper {
         if drawn["snapCount"] == FEWEST_TRANSACTIONS {
             drawn.insert(PURGE_INTERVAL, "1");
         }
+        if !drawn[PURGE_INTERVAL].is_empty() {
+            drawn.insert(RETAINED_SNAPSHOTS, "3");
+        }
         drawn
             .into_iter()
             .filter(|(_, value)| !value.is_empty())
@@ -222,9 +233,7 @@ impl Workload for ZooKeeper {
             for batch in requests.setup().chunks(16) {
                 replies.extend(session.call_on(nodes[0], batch.to_vec()).await?);
             }
-            let error =
-                replies.into_iter().filter_map(|reply| reply.error).find(|error| error != "NodeExists");
-            error.map_or(Ok(()), |error| Err(format!("create: {error}")))
+            are_created(replies)
         };
         nemesis.until(&format!("the znodes under {}", layout.root), create).await?;
         session.close().await;
@@ -305,6 +314,8 @@ impl Workload for ZooKeeper {
         if self.context.is_shared {
             return Ok(());
         }
+        early_end::close_history(&self.context, nemesis)?;
+        self.damage_files(nemesis).await?;
         scripts::run(&mut self, nemesis).await?;
         nemesis.show("limits and other settings");
         self.try_limits(nemesis).await?;

@@ -1,29 +1,70 @@
-//! Checks that each server keeps taking snapshots. One that stops serves as before, until its log fills the disk.
+//! Checks that each server keeps taking snapshots, and purges old ones. One that stops serves as before, until its log fills the disk.
 
 use std::collections::BTreeSet;
 
+use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 
-use super::ZooKeeper;
 use super::scripts::CURRENT;
-use crate::workload::files::zookeeper_snapshots;
+use super::{PURGE_INTERVAL, RETAINED_SNAPSHOTS, ZooKeeper};
+use crate::workload::files::{Files, zookeeper_logs, zookeeper_snapshots};
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop};
 
 const TAKES_SNAPSHOTS: Requirement =
     ("coordination/snapshot/3", "that a server takes a snapshot after about snapCount transactions");
 
-/// More transactions would take too long.
+const PURGES: Requirement = (
+    "coordination/snapshot/4",
+    "that a server removes old snapshots and their logs, at the latest when it starts",
+);
+
+/// More transactions would take too long. A lone ensemble has more time, and no other to leave this to.
 const SNAP_COUNT_MAX: usize = 400;
+const LONE_SNAP_COUNT_MAX: usize = 1500;
 
 /// The first may have begun earlier, and a server begins the second only when it has finished the first.
-const NEW_SNAPSHOTS: usize = 2;
+pub(super) const NEW_SNAPSHOTS: usize = 2;
 
-const WRITES_AT_ONCE: usize = 25;
+/// How often the files are listed during `snapCount` writes.
+const STEPS: usize = 6;
+
+/// A server retains three. The first may have begun earlier, and the last may be incomplete.
+pub(super) const UNTIL_PURGE: usize = 5;
+
+/// The names of a server's snapshots, and of its log files but the last.
+pub(super) fn closed_files(files: &dyn Files) -> BTreeSet<String> {
+    let snapshots = zookeeper_snapshots(files).into_iter().flatten().map(|zxid| format!("snapshot.{zxid:x}"));
+    snapshots.chain(zookeeper_logs(files).iter().rev().skip(1).map(|zxid| format!("log.{zxid:x}"))).collect()
+}
 
 impl ZooKeeper {
-    pub(super) async fn await_snapshots(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+    /// The server has taken [`UNTIL_PURGE`] snapshots since it had the `old` files, and has restarted.
+    pub(super) async fn await_purge(
+        &self,
+        nemesis: &mut Nemesis<'_, Op>,
+        (node, files): (Node, &dyn Files),
+        old: &BTreeSet<String>,
+    ) -> Result<Completed, Stop> {
+        if ![PURGE_INTERVAL, RETAINED_SNAPSHOTS].iter().all(|key| self.context.settings.contains_key(*key)) {
+            return Ok(Err(Reason::needs("an ensemble with the settings for autopurge")));
+        }
+        let are_gone = async || match closed_files(files).intersection(old).next() {
+            Some(name) => {
+                Err(format!("it still has {name}, after {UNTIL_PURGE} later snapshots and a restart"))
+            }
+            None => Ok(()),
+        };
+        nemesis.require(PURGES, &format!("n{node} to purge its files"), are_gone).await.map(Ok)
+    }
+
+    pub(super) async fn await_snapshots(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        wanted: usize,
+    ) -> Result<Completed, Stop> {
         let count = self.context.settings.get("snapCount").and_then(|it| it.parse().ok());
-        if count.is_none_or(|count: usize| count > SNAP_COUNT_MAX) || self.requests.layout.release < CURRENT {
+        let most = if self.context.is_alone { LONE_SNAP_COUNT_MAX } else { SNAP_COUNT_MAX };
+        if count.is_none_or(|count: usize| count > most) || self.requests.layout.release < CURRENT {
             return Ok(Err(Reason::needs("an ensemble of 3.9 or later with a small snapCount")));
         }
         let mut servers = Vec::new();
@@ -34,22 +75,19 @@ impl ZooKeeper {
             };
             servers.push((node, files, old, BTreeSet::new()));
         }
-        let mut written = 0;
+        let (mut written, at_once) = (0, count.unwrap_or_default() / STEPS);
         let have_snapshots = async || {
-            let writes = (0..WRITES_AT_ONCE).map(|_| self.requests.blind_write()).collect();
+            let writes = (0..at_once).map(|_| self.requests.blind_write()).collect();
             self.session.call_on(servers[0].0, writes).await?;
-            written += WRITES_AT_ONCE;
+            written += at_once;
             for (_, files, old, new) in &mut servers {
                 new.extend(&zookeeper_snapshots(&**files).unwrap_or_default() - old);
             }
-            match servers.iter().find(|(.., new)| new.len() < NEW_SNAPSHOTS) {
+            match servers.iter().find(|(.., new)| new.len() < wanted) {
                 Some((node, .., new)) => Err(format!("n{node} has {} after {written} writes", new.len())),
                 None => Ok(()),
             }
         };
-        nemesis
-            .require(TAKES_SNAPSHOTS, &format!("{NEW_SNAPSHOTS} new snapshots"), have_snapshots)
-            .await
-            .map(Ok)
+        nemesis.require(TAKES_SNAPSHOTS, &format!("{wanted} new snapshots"), have_snapshots).await.map(Ok)
     }
 }

@@ -1,4 +1,4 @@
-//! A voter's disk stalls. If it votes, campaigns, acknowledges or commits all the same, it loses power, and must keep its promise.
+//! A voter's disk stalls or fails. If it votes, campaigns, acknowledges or commits all the same, it loses power, and must keep its promise.
 
 use highwater_conformance_history::kafka::Op;
 use tokio::time::sleep;
@@ -13,42 +13,56 @@ use super::others::{Attempt, Miss, Others, QUIET, require};
 use super::snapshots::PADDING;
 use super::voters::grant;
 use super::{FAR, Halt};
-use crate::workload::disk::{Early, Held, during_stall};
+use crate::workload::disk::{Early, Held, PLAYED_ERRORS, any_file, during_stall, is_log};
 use crate::workload::{Nemesis, Requirement};
 
 const COUNTS_FLUSHED: Requirement =
     ("kraft/flush/2", "that a leader counts itself only for records that it has flushed");
 const OFFERS_FLUSHED: Requirement = ("kraft/flush/3", "that a candidate has flushed the log that it names");
 
+/// Its clause, what the node must do, and what it has then done.
+type Step = (Requirement, &'static str, &'static str);
+
+const VOTE: Step = (STORES_VOTE, "vote", "voted");
+const CAMPAIGN: Step = (STORES_VOTE, "campaign", "campaigned");
+const APPEND: Step = (FLUSHES, "fetch", "acknowledged");
+const OFFER: Step = (OFFERS_FLUSHED, "campaign with a flushed log", "campaigned with");
+const COMMIT: Step = (COUNTS_FLUSHED, "commit", "counted itself for");
+
 /// Only whole blocks are lost.
 const RECORD_BYTES: usize = 9000;
 
 pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
-    let early = others.step(nemesis, STORES_VOTE, "vote after a stall", Others::vote_stalled).await?;
-    others.require_vote_kept(nemesis, "voted", early).await?;
-    let early = others.step(nemesis, STORES_VOTE, "campaign after a stall", Others::campaign_stalled).await?;
-    others.require_vote_kept(nemesis, "campaigned", early).await?;
-    let early = others.step(nemesis, FLUSHES, "fetch after a stall", Others::append_stalled).await?;
-    others.require_log_kept(nemesis, FLUSHES, "acknowledged", early).await?;
-    let early = others
-        .step(nemesis, OFFERS_FLUSHED, "campaign once its log is flushed", Others::offer_stalled)
-        .await?;
-    others.require_log_kept(nemesis, OFFERS_FLUSHED, "campaigned with", early).await?;
+    others.require_vote_kept(nemesis, VOTE, Held::All, Others::vote_stalled).await?;
+    others.require_vote_kept(nemesis, CAMPAIGN, Held::All, Others::campaign_stalled).await?;
+    others.require_log_kept(nemesis, APPEND, Held::All, Others::append_stalled).await?;
+    others.require_log_kept(nemesis, OFFER, Held::Logs, Others::offer_stalled).await?;
     for held in [Held::All, Held::LogsAfterFirst] {
-        let commit = async |others: &mut Others| others.commit_stalled(held).await;
-        let early = others.step(nemesis, COUNTS_FLUSHED, "commit after a stall", commit).await?;
-        others.require_log_kept(nemesis, COUNTS_FLUSHED, "counted itself for", early).await?;
+        others.require_log_kept(nemesis, COMMIT, held, Others::commit_stalled).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn play_errors(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
+    for &error in others.client.shared.context.disk_errors() {
+        others.require_vote_kept(nemesis, VOTE, Held::Failing(error, any_file), Others::vote_stalled).await?;
+        others
+            .require_log_kept(nemesis, APPEND, Held::Failing(error, is_log), Others::append_stalled)
+            .await?;
+        others
+            .require_log_kept(nemesis, COMMIT, Held::Failing(error, is_log), Others::commit_stalled)
+            .await?;
     }
     Ok(())
 }
 
 impl Others {
     /// It has stored the epoch before, so only the vote is new.
-    async fn vote_stalled(&mut self) -> Attempt<Early<i32>> {
+    async fn vote_stalled(&mut self, held: Held) -> Attempt<Early<i32>> {
         self.enter_epoch(None);
         let (candidate, epoch) = (self.cluster.followers[1], self.epoch);
         self.tell(self.cluster.vote(candidate, epoch, (1, 1))).await?;
-        during_stall(self.disk.clone(), Held::All, async {
+        during_stall(self.disk.clone(), held, async {
             match self.tell(self.cluster.vote(candidate, epoch, (epoch - 1, FAR))).await? {
                 reply if reply.is_granted => Ok(epoch),
                 reply => Err(Miss::Late(format!("it responded to the first candidate with {reply}"))),
@@ -57,10 +71,10 @@ impl Others {
         .await
     }
 
-    async fn campaign_stalled(&mut self) -> Attempt<Early<i32>> {
+    async fn campaign_stalled(&mut self, held: Held) -> Attempt<Early<i32>> {
         let voters = self.cluster.majority();
         let requests = self.pre_votes(&voters).await?;
-        during_stall(self.disk.clone(), Held::All, async {
+        during_stall(self.disk.clone(), held, async {
             requests.into_iter().for_each(grant);
             self.epoch += 1;
             self.votes(&voters, false).await.map(|_| self.epoch)
@@ -68,18 +82,18 @@ impl Others {
         .await
     }
 
-    async fn append_stalled(&mut self) -> Attempt<Early<LogEnd>> {
+    async fn append_stalled(&mut self, held: Held) -> Attempt<Early<LogEnd>> {
         let fetch = self.lead_and_append().await?;
-        during_stall(self.disk.clone(), Held::All, async {
+        during_stall(self.disk.clone(), held, async {
             Ok(self.append(fetch, &[self.epoch; PADDING], -1).await?.log)
         })
         .await
     }
 
     /// Its leader resigns while it flushes.
-    async fn offer_stalled(&mut self) -> Attempt<Early<LogEnd>> {
+    async fn offer_stalled(&mut self, held: Held) -> Attempt<Early<LogEnd>> {
         let fetch = self.lead_and_append().await?;
-        during_stall(self.disk.clone(), Held::Logs, async {
+        during_stall(self.disk.clone(), held, async {
             fetch.request.respond(self.with_records(self.batches(fetch.log, &[self.epoch; PADDING]).0));
             sleep(QUIET / 2).await;
             match &self.candidacy(&self.cluster.majority()).await?[0].body {
@@ -105,19 +119,38 @@ impl Others {
         .await
     }
 
+    /// Plays a step, and returns what it has promised without its disk. After that, or after errors, the node loses power.
+    async fn promised<T>(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        (requirement, what, _): Step,
+        held: Held,
+        attempt: impl AsyncFn(&mut Self, Held) -> Attempt<Early<T>>,
+    ) -> Result<Option<T>, Halt> {
+        let what = if held.has_errors() { what.to_owned() } else { format!("{what} after a stall") };
+        let early =
+            self.step(nemesis, requirement, &what, async |others| attempt(others, held).await).await?;
+        self.disk.as_ref().filter(|_| held.has_errors()).inspect(|disk| disk.record_errors(PLAYED_ERRORS));
+        if early.is_some() || held.has_errors() {
+            self.restart(nemesis)?;
+        }
+        Ok(early.map(|(promise, _)| promise))
+    }
+
     async fn require_vote_kept(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
-        deed: &str,
-        early: Early<i32>,
+        step: Step,
+        held: Held,
+        attempt: impl AsyncFn(&mut Self, Held) -> Attempt<Early<i32>>,
     ) -> Result<(), Halt> {
-        let Some((epoch, _stall)) = early else { return Ok(()) };
-        self.restart(nemesis)?;
+        let Some(epoch) = self.promised(nemesis, step, held, attempt).await? else { return Ok(()) };
+        let ((.., deed), state) = (step, held.state());
         let has_kept = async |others: &mut Self| {
             let reply =
                 others.ask(others.cluster.vote(others.cluster.followers[0], epoch, (epoch - 1, FAR))).await?;
             let text = format!(
-                "{deed} in epoch {epoch} while its disk stalled, and voted for another candidate in it after a crash"
+                "{deed} in epoch {epoch} while its disk {state}, and voted for another candidate in it after a crash"
             );
             require(STORES_VOTE, !reply.is_granted, text)
         };
@@ -127,16 +160,16 @@ impl Others {
     async fn require_log_kept(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
-        requirement: Requirement,
-        deed: &str,
-        early: Early<LogEnd>,
+        step: Step,
+        held: Held,
+        attempt: impl AsyncFn(&mut Self, Held) -> Attempt<Early<LogEnd>>,
     ) -> Result<(), Halt> {
-        let Some((log, _stall)) = early else { return Ok(()) };
-        self.restart(nemesis)?;
+        let Some(log) = self.promised(nemesis, step, held, attempt).await? else { return Ok(()) };
+        let ((requirement, _, deed), state) = (step, held.state());
         let has_kept = async |others: &mut Self| {
             let found = others.lead(0).await?.log;
             let text = format!(
-                "{deed} a log up to offset {} while its disk stalled, and fetched from offset {} after a crash",
+                "{deed} a log up to offset {} while its disk {state}, and fetched from offset {} after a crash",
                 log.1, found.1
             );
             require(requirement, found >= log, text)

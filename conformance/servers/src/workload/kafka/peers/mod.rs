@@ -37,6 +37,7 @@ use super::Kafka;
 use super::client::{Client, Failure, TIMEOUT};
 use super::voters::{cluster_id, describe};
 use crate::features::api_versions;
+use crate::workload::disk::PLAYED_ERRORS;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 use messages::{QuorumRequest, Replica, Reply};
 
@@ -54,7 +55,7 @@ const VOTER_CHANGES: &str = "played-voter-changes";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 11] = [
+const ALONE: [&str; 12] = [
     FOLLOWERS,
     CANDIDATES,
     LEADERS,
@@ -64,6 +65,7 @@ const ALONE: [&str; 11] = [
     ROLLBACKS,
     CLASSIC_ISR,
     STALLS,
+    PLAYED_ERRORS,
     VOTER_CHANGES,
     VOTER_SETS,
 ];
@@ -188,6 +190,13 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
         flushes::play(&mut others, nemesis).await?;
     }
     record(&[STALLS], can_stall);
+    let context = &others.client.shared.context;
+    // Those take longest as it is.
+    let has_time = needs(context.is_alone || !context.has_voter_changes, "a cluster without voter changes");
+    match nemesis.failing_disk(others.cluster.node).and(has_time).and(takes_image.clone()) {
+        Ok(()) => flushes::play_errors(&mut others, nemesis).await?,
+        lack => record(&[PLAYED_ERRORS], lack),
+    }
     let can_change = is_dynamic.clone().and(takes_image);
     if can_change.is_ok() {
         voter_changes::play(&mut others, nemesis).await?;

@@ -143,7 +143,7 @@ impl Others {
             self.restart(nemesis)?;
         }
         let node = self.cluster.node;
-        self.disk = nemesis.disk(node).ok();
+        self.disk = nemesis.disk(node).or_else(|_| nemesis.failing_disk(node)).ok();
         let is_decided = async || {
             self.log_ends.clear();
             match attempt(self).await {

@@ -1,8 +1,9 @@
-//! The server's disk stalls. If it acknowledges or commits all the same, it loses power, and must keep its promise.
+//! The server's disk stalls or fails. If it acknowledges or commits all the same, it loses power, and must keep its promise.
 
 use highwater_conformance_history::zookeeper::Op;
 use highwater_jute::encode;
 use highwater_jute::quorum::packet;
+use highwater_supervisor::DiskError;
 use tokio::time::sleep;
 
 use super::broadcasts::{Broadcast, Start, established};
@@ -11,7 +12,7 @@ use super::epochs::PROTOCOL;
 use super::kills::LOGS_FIRST;
 use super::wire::Vote;
 use super::{ACCEPTS, LEADER, Peers, Played, SERVER, what, widen};
-use crate::workload::disk::{Disk, Early, Held, SLOW_FLUSH, during_stall};
+use crate::workload::disk::{Disk, Early, Held, PLAYED_ERRORS, SLOW_FLUSH, any_file, during_stall};
 use crate::workload::{Completed, Nemesis, Requirement, Stop};
 
 const STORES_HISTORY: Requirement = (
@@ -27,9 +28,8 @@ const COUNT: i64 = 160;
 /// The least epoch and zxid of the server's later votes.
 type Promise = (i64, i64);
 
-fn crash(nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    nemesis.crash(&[SERVER])?;
-    nemesis.start(&[SERVER])
+fn disk_for(nemesis: &Nemesis<'_, Op>, held: Held) -> Option<Disk<Op>> {
+    if held.has_errors() { nemesis.failing_disk(SERVER) } else { nemesis.disk(SERVER) }.ok()
 }
 
 /// Each follower acknowledges the proposals up to this zxid, which is then committed.
@@ -50,36 +50,73 @@ impl Peers {
         nemesis: &mut Nemesis<'_, Op>,
         client_address: &str,
     ) -> Result<Completed, Stop> {
-        let disk = match nemesis.disk(SERVER) {
-            Ok(disk) => disk,
-            Err(why) => return Ok(Err(why)),
-        };
-        let accept = async || self.accept_stalled(disk.clone()).await;
-        if let Some(_stall) = nemesis.require(ACCEPTS, &what("accept an epoch after a stall"), accept).await?
-        {
-            crash(nemesis)?;
-            let step = what("keep an epoch that it acknowledged while its disk stalled");
-            nemesis.require(ACCEPTS, &step, async || self.offer_old_epochs().await).await?;
+        if let Err(why) = nemesis.disk(SERVER) {
+            return Ok(Err(why));
         }
-        for (held, count) in [(Held::Logs, COUNT), (Held::All, 0)] {
-            let step = async |peers: &mut Self, disk| peers.synchronise_stalled(disk, held, count).await;
-            self.require_kept(nemesis, STORES_HISTORY, "acknowledge NEWLEADER", step).await?;
-        }
+        self.require_epoch_kept(nemesis, Held::All).await?;
+        self.require_history_kept(nemesis, Held::Logs, COUNT).await?;
+        self.require_history_kept(nemesis, Held::All, 0).await?;
         for held in [Held::All, Held::LogsAfterFirst] {
-            let step = async |peers: &mut Self, disk| peers.log_stalled(disk, held).await;
-            self.require_kept(nemesis, LOGS_FIRST, "acknowledge a proposal", step).await?;
-            let step = async |peers: &mut Self, disk| peers.commit_stalled(disk, held, client_address).await;
-            self.require_kept(nemesis, COUNTS_FLUSHED, "commit with a bare quorum", step).await?;
+            self.require_proposals_kept(nemesis, held, client_address).await?;
         }
         Ok(Ok(()))
     }
 
-    async fn accept_stalled(&mut self, disk: Disk<Op>) -> Played<Early<()>> {
+    /// Fails with what it lacks, and otherwise records the sequence itself.
+    pub(super) async fn fail_disk(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        errors: &[DiskError],
+        client_address: &str,
+    ) -> Result<Completed, Stop> {
+        if let Err(why) = nemesis.failing_disk(SERVER) {
+            return Ok(Err(why));
+        }
+        for held in errors.iter().map(|error| Held::Failing(*error, any_file)) {
+            self.require_epoch_kept(nemesis, held).await?;
+            self.require_history_kept(nemesis, held, 0).await?;
+            self.require_proposals_kept(nemesis, held, client_address).await?;
+        }
+        Ok(Ok(()))
+    }
+
+    async fn require_epoch_kept(&mut self, nemesis: &mut Nemesis<'_, Op>, held: Held) -> Result<(), Stop> {
+        let step = async |peers: &mut Self, disk| peers.accept_stalled(disk, held).await;
+        if self.promised(nemesis, (ACCEPTS, "accept an epoch"), held, step).await?.is_some() {
+            let step = what(&format!("keep an epoch that it acknowledged while its disk {}", held.state()));
+            nemesis.require(ACCEPTS, &step, async || self.offer_old_epochs().await).await?;
+        }
+        Ok(())
+    }
+
+    async fn require_history_kept(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        held: Held,
+        count: i64,
+    ) -> Result<(), Stop> {
+        let step = async |peers: &mut Self, disk| peers.synchronise_stalled(disk, held, count).await;
+        self.require_kept(nemesis, (STORES_HISTORY, "acknowledge NEWLEADER"), held, step).await
+    }
+
+    async fn require_proposals_kept(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        held: Held,
+        client_address: &str,
+    ) -> Result<(), Stop> {
+        let step = async |peers: &mut Self, disk| peers.log_stalled(disk, held).await;
+        self.require_kept(nemesis, (LOGS_FIRST, "acknowledge a proposal"), held, step).await?;
+        let step = async |peers: &mut Self, disk| peers.commit_stalled(disk, held, client_address).await;
+        self.require_kept(nemesis, (COUNTS_FLUSHED, "commit with a bare quorum"), held, step).await
+    }
+
+    async fn accept_stalled(&mut self, disk: Option<Disk<Op>>, held: Held) -> Played<Early<()>> {
         let vote = established(Vote { leader: LEADER.into(), ..self.new_round().await? });
         let mut link = self.report_leader("a leader and its followers", vote).await?;
         let epoch = self.accepted.end() + 1;
         widen(&mut self.accepted, epoch);
-        during_stall(Some(disk), Held::All, async {
+        during_stall(disk, held, async {
             link.send(packet::LEADER_INFO, epoch << 32, Some(encode(&PROTOCOL))).await?;
             link.expect("ACKEPOCH", packet::ACK_EPOCH).await.map(|_| self.accepted = epoch..=epoch)
         })
@@ -145,18 +182,36 @@ impl Peers {
         .await
     }
 
+    /// Plays a step, and returns what it has promised without its disk. After that, or after errors, the server loses power.
+    async fn promised<T>(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        (requirement, deed): (Requirement, &str),
+        held: Held,
+        step: impl AsyncFn(&mut Self, Option<Disk<Op>>) -> Played<Early<T>>,
+    ) -> Result<Option<T>, Stop> {
+        let (disk, when) = (disk_for(nemesis, held), if held.has_errors() { "" } else { " after a stall" });
+        let awaited = what(&format!("{deed}{when}"));
+        let early = nemesis.require(requirement, &awaited, async || step(self, disk.clone()).await).await?;
+        disk.filter(|_| held.has_errors()).inspect(|disk| disk.record_errors(PLAYED_ERRORS));
+        if early.is_some() || held.has_errors() {
+            nemesis.crash(&[SERVER])?;
+            nemesis.start(&[SERVER])?;
+            self.connections.clear();
+        }
+        Ok(early.map(|(promise, _)| promise))
+    }
+
     async fn require_kept(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
-        requirement: Requirement,
-        deed: &str,
+        (requirement, deed): (Requirement, &str),
+        held: Held,
         step: impl AsyncFn(&mut Self, Option<Disk<Op>>) -> Played<Early<Promise>>,
     ) -> Result<(), Stop> {
-        let (disk, awaited) = (nemesis.disk(SERVER).ok(), what(&format!("{deed} after a stall")));
-        let early = nemesis.require(requirement, &awaited, async || step(self, disk.clone()).await).await?;
-        let Some(((epoch, zxid), _stall)) = early else { return Ok(()) };
-        crash(nemesis)?;
-        self.connections.clear();
+        let Some((epoch, zxid)) = self.promised(nemesis, (requirement, deed), held, step).await? else {
+            return Ok(());
+        };
         let vote = nemesis.until(&what("vote after a crash"), async || self.new_round().await).await?;
         if vote.epoch >= epoch && vote.zxid >= zxid {
             return Ok(());
@@ -166,7 +221,8 @@ impl Peers {
             false => format!("the epoch {} instead of {epoch}", vote.epoch),
         };
         let found = format!(
-            "n{SERVER}, whose peers the suite plays, did not wait for its stalled disk to {deed}, and returned from a crash with {lost}"
+            "n{SERVER}, whose peers the suite plays, went on to {deed} while its disk {}, and returned from a crash with {lost}",
+            held.state()
         );
         Err(Stop::Violated(requirement, found))
     }

@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep};
 use super::connection::{Broken, Connection, frame};
 use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
+use crate::workload::disk::PLAYED_ERRORS;
 use crate::workload::{Completed, Reason, Requirement};
 use wire::{LOOKING, PATIENCE, QUIET, Vote, greeting};
 
@@ -195,8 +196,11 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
         peers.refuse_learner(nemesis).await?;
         nemesis.require(PROPOSES, &what("wait for voters"), async || peers.pose_as_followers().await).await?;
+        if let Err(why) = peers.fail_disk(nemesis, workload.context.disk_errors(), client_address).await? {
+            record(PLAYED_ERRORS, Err(why));
+        }
     } else {
-        ["played-kills", "played-stalls", "played-new-files"]
+        ["played-kills", "played-stalls", "played-new-files", PLAYED_ERRORS]
             .into_iter()
             .for_each(|name| record(name, led.clone()));
     }

@@ -24,7 +24,7 @@ use highwater_conformance_history::zookeeper::Op;
 
 use super::ZooKeeper;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
-use crate::workload::{Context, Nemesis, Requirement, Stop, early_end};
+use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
 pub(super) use words::{metric, number};
 
@@ -93,6 +93,5 @@ pub(super) async fn run(workload: &mut ZooKeeper, nemesis: &mut Nemesis<'_, Op>)
             .leave_out("scripts, since the servers do not report 3.9 or later".to_owned());
         return Ok(());
     }
-    early_end::close_history(&workload.context, nemesis)?;
     scripts::run(workload, nemesis).await
 }

@@ -1,5 +1,7 @@
 //! Injects faults, records them, and waits for the cluster while it watches the nodes.
 
+mod disks;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,9 +13,7 @@ use highwater_conformance_suite::targets::{self, Capability};
 use highwater_proxy::{Messages, Rule, RuleId, Violation};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Reason;
 use super::deadline::{Deadline, Expiry, POLL};
-use super::disk::Disk;
 use super::files::{Files, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
@@ -217,8 +217,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.inject(&running, Injection::Kill)?;
         let mut texts = Vec::from_iter(self.lose_power(&running)?);
         for node in running {
-            let failed = |error| Stop::Inconclusive(format!("cannot write to the logs of n{node}: {error}"));
-            count += self.files(node).map_or(Ok(0), |files| change(&*files)).map_err(failed)?;
+            count += self.with_files(node, &mut change)?;
         }
         texts.extend((count > 0).then(|| format!("{count} logs {what}")));
         pending.ok(|op| describe(op, (!texts.is_empty()).then(|| texts.join("; "))));
@@ -290,17 +289,6 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     pub(super) fn resume(&mut self, nodes: &[Node]) -> Result<(), Stop> {
         let paused = nodes.iter().copied().filter(|node| self.paused.remove(node)).collect();
         self.apply(Action::Resume, paused, Injection::Resume)
-    }
-
-    /// Only the disk of a real process can stall, and only if it may be paused.
-    pub(super) fn disk(&self, node: Node) -> Result<Disk<T>, Reason> {
-        if let Some(Servers::Launched(nodes)) = &self.nodes
-            && let Some(processes) = nodes.tree(node).filter(|_| self.can(Capability::Pauses))
-        {
-            let data = self.can(Capability::LostTails).then(|| nodes.directory(node).join("data"));
-            return Ok(Disk { node, processes: processes.clone(), data, context: self.context.clone() });
-        }
-        Err(Reason::needs("a real process that can be paused"))
     }
 
     pub(super) fn cut(&mut self, links: &[Link]) -> Result<(), Stop> {
