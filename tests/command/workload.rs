@@ -220,7 +220,7 @@ fn slow_server_that_purges_nothing_fails() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_server_that_takes_damage_for_the_end_of_its_log_fails() {
     let truncate = "grep -rabo log-value-41 {{data}} | while IFS=: read file at _; do
-        truncate -s $at $file; rm -f $(dirname $file)/flushed; done";
+        truncate -s $at $file; rm {{data}}/version-2/flushed; done";
     let printed = after_script(truncate, "--seed 1");
     contains(&printed, &["clients/recovery/10", "with a flipped bit in its log, n1 returns NoNode"]);
 }
