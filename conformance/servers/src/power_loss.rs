@@ -121,7 +121,7 @@ fn punch_hole(_: &File, _: Range<u64>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-fn place_of(path: &Path) -> Option<u64> {
+pub(crate) fn place_of(path: &Path) -> Option<u64> {
     place(path.file_name()?.to_str()?)
 }
 

@@ -10,7 +10,7 @@ use super::{Completed, Nemesis, Requirement, Stop};
 const DETECTS: Requirement =
     ("clients/recovery/10", "that a node with a damaged file serves what was written, or does not serve");
 
-/// A node that has neither exited nor served by then is taken to refuse.
+/// A node that has neither exited nor served by then is taken to refuse. A busy machine stretches it.
 const REFUSAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Corruption<'a> {
@@ -52,16 +52,15 @@ impl Corruption<'_> {
             return Ok(Err(format!("no {file} under {{{{dir}}}} has a value as it was written").into()));
         }
         nemesis.allow_exit(node);
-        let mut served = None;
-        nemesis
-            .wait_unless_exited(node, REFUSAL, async || read().await.map(|it| served = Some(it)).is_ok())
-            .await?;
-        served.map_or(Ok(()), |found| judge(found, &format!("with a flipped bit in its {file}")))?;
+        let completed = match nemesis.read_unless_refused(node, REFUSAL, &mut read).await? {
+            Ok(Some(found)) => Ok(judge(found, &format!("with a flipped bit in its {file}"))?),
+            unserved => unserved.map(drop),
+        };
         nemesis.kill(&[node])?;
         nemesis
             .change_files(node, "bits that are repaired", |files| replace(files, is_named, damaged, sound))?;
         nemesis.start(&[node])?;
         judge(nemesis.until(&what, read).await?, &format!("after a flipped bit in its {file} was repaired"))
-            .map(Ok)
+            .map(|()| completed)
     }
 }

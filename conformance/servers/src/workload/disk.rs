@@ -11,7 +11,6 @@ use scopeguard::ScopeGuard;
 use tokio::time::{Instant, sleep};
 
 use super::Context;
-use crate::log_names::place;
 use crate::nodes::AllowedExits;
 use crate::power_loss;
 
@@ -72,7 +71,7 @@ pub(super) fn any_file(_: &Path) -> bool {
 }
 
 pub(super) fn is_log(path: &Path) -> bool {
-    path.file_name().and_then(|name| place(name.to_str()?)).is_some()
+    power_loss::place_of(path).is_some()
 }
 
 /// That of a node's current processes.
@@ -148,6 +147,12 @@ impl<P: Protocol> Disk<P> {
     /// Notes a sequence as played if so.
     pub(super) fn record_errors(&self, sequence: &str) {
         self.context.statuses.record_sequence(sequence, (!self.has_failed()).then(|| NOTHING_FAILED.into()));
+    }
+
+    /// Likewise for [`PLAYED_ERRORS`], and for its step in which the node is to do this.
+    pub(super) fn record_played_errors(&self, deed: &str) {
+        self.record_errors(PLAYED_ERRORS);
+        self.record_errors(&format!("{PLAYED_ERRORS} as a node is to {deed}"));
     }
 
     fn leave_out(&self, what: &str, error: &std::io::Error) {

@@ -11,6 +11,8 @@ use super::disk::is_log;
 use super::schedule::FAILOVER;
 use super::{Nemesis, Stop, Workload};
 
+const NAME: &str = "disk-errors";
+
 /// How long a file of the drawn kind is waited for. Then any will do, for as long again.
 const UNTIL_CALL: Duration = Duration::from_millis(1000);
 
@@ -30,10 +32,11 @@ pub(super) async fn play<W: Workload>(
     // While only its flushes fail, a node can write behind what it has missed.
     let error = if are_transient && rng.u8(..3) == 0 { DiskError::FailedFlush } else { DiskError::Full };
     let Some(errors) = disk.fail(error, failing_files(rng.u8(..3) > 0, !are_transient)) else {
+        disk.record_errors(NAME);
         return Ok(());
     };
     nemesis.wait_for(2 * UNTIL_CALL, async || disk.has_failed()).await?;
-    disk.record_errors("disk-errors");
+    disk.record_errors(NAME);
     nemesis.wait_unless_exited(node, ERRORS, async || false).await?;
     // A later flush would make up for one that has failed.
     if are_transient && error == DiskError::Full {

@@ -151,13 +151,13 @@ impl<'a> Draws<'a> {
 mod tests {
     use super::*;
 
-    /// How often clusters of 3, 4, 3 and 5 nodes play each sequence, if each has time for so many.
-    fn played(seed: u64, each: usize) -> BTreeMap<Sequence, usize> {
+    /// How often clusters of 3, 4, 3 and 5 nodes play each sequence, if they have time for so many in all.
+    fn played(seed: u64, count: usize) -> BTreeMap<Sequence, usize> {
         let (turns, mut rng, mut counts) = (Turns::new(seed), Rng::with_seed(seed), BTreeMap::new());
         let mut clusters = [3, 4, 3, 5].map(|size| {
             Draws::new(SEQUENCES.iter().filter(|it| it.2 <= size).map(|it| (it.0, it.4)), Some(&turns))
         });
-        for turn in 0..4 * each {
+        for turn in 0..count {
             *counts.entry(clusters[turn % 4].next(&mut rng).unwrap()).or_default() += 1;
         }
         counts
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn short_run_plays_every_sequence_and_a_minority_on_each_large_cluster() {
-        for counts in (0..200).map(|seed| played(seed, 6)) {
+        for counts in (0..200).map(|seed| played(seed, SEQUENCES.len() + 1)) {
             assert_eq!((counts.len(), counts[&Sequence::Minority]), (SEQUENCES.len(), 2));
         }
     }
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn longer_run_follows_the_weights() {
-        let twice_over = SEQUENCES.iter().map(|it| 2 * it.4).sum::<usize>().div_ceil(4);
+        let twice_over = SEQUENCES.iter().map(|it| 2 * it.4).sum::<usize>().next_multiple_of(4);
         for counts in (0..200).map(|seed| played(seed, twice_over)) {
             for (sequence, name, _, _, weight) in SEQUENCES {
                 assert!(counts[sequence].abs_diff(2 * weight) <= 1, "{name}: {counts:?}");

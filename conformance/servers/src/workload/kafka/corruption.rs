@@ -19,6 +19,8 @@ const VALUE: &str = "7351982640913570";
 /// So many records make a snapshot due.
 const PADDING: usize = 100;
 
+pub(super) const LOST_INDEXES: &str = "lost-indexes";
+
 /// The reads and lookups that follow show whether the node has rebuilt them.
 pub(super) fn remove_indexes(client: &mut Client, nemesis: &Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
     let mut completed = nemesis.can_corrupt();
@@ -28,7 +30,7 @@ pub(super) fn remove_indexes(client: &mut Client, nemesis: &Nemesis<'_, Op>, nod
     {
         completed = Err("no segment under {{dir}} has an index with Kafka's name".into());
     }
-    client.shared.context.statuses.record_sequence("lost-indexes", completed.err());
+    client.shared.context.statuses.record_sequence(LOST_INDEXES, completed.err());
     Ok(())
 }
 

@@ -24,7 +24,7 @@ use super::{
     scripts, settling, strict_offsets, transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
-use crate::workload::{DELETES_OFFSETS, Nemesis, Requirement, Stop, Workload, early_end};
+use crate::workload::{DELETES_OFFSETS, Nemesis, Reason, Requirement, Stop, Workload, early_end};
 
 /// How many of a partition's last leader epochs each leader is asked about.
 const EPOCHS_MAX: i32 = 30;
@@ -82,6 +82,9 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
         return ending.clean_up().await;
     }
     ending.restart_single_node().await?;
+    // This is reported only if no cluster has got further.
+    let unplayed = Reason::needs("a node that exits on its stop signal");
+    ending.client.shared.context.statuses.record_sequence(corruption::LOST_INDEXES, Some(unplayed));
     ending.kafka.readers.get(hanging::NAME).inspect(|task| task.abort());
     early_end::close_history(&ending.client.shared.context, ending.nemesis)?;
     retention::run(&mut ending.client, ending.nemesis, &ending.kafka.partitions).await?;

@@ -117,7 +117,9 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
             Ok::<_, String>(())
         };
         let error = kafka.shared.context.disk_errors()[0];
-        early = during_stall(disks, Held::Failing(error, is_own_log), written).await.unwrap_or_default();
+        early =
+            during_stall(disks.clone(), Held::Failing(error, is_own_log), written).await.unwrap_or_default();
+        disks.iter().for_each(|disk| disk.record_errors("power-outage with disk errors"));
     }
     nemesis.crash(&nemesis.all())?;
     drop(early);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::{Action, Node, Protocol};
 use highwater_conformance_suite::targets::Capability;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{Nemesis, describe};
+use super::{ATTEMPT_MAX, Nemesis, describe};
 use crate::launch::file::Injected;
 use crate::nodes::Nodes;
-use crate::workload::deadline::POLL;
+use crate::workload::deadline::{Deadline, Expiry, POLL};
 use crate::workload::disk::Disk;
 use crate::workload::files::Files;
 use crate::workload::servers::Servers;
@@ -73,13 +73,40 @@ impl<T: Protocol> Nemesis<'_, T> {
         mut is_so: impl AsyncFnMut() -> bool,
     ) -> Result<(), Stop> {
         let end = Instant::now() + limit;
-        while Instant::now() < end
-            && !self.launched().map_or(Ok(false), |nodes| nodes.has_exited(node))?
-            && timeout_at(end, is_so()).await == Ok(false)
-        {
+        while Instant::now() < end && !self.has_exited(node)? && timeout_at(end, is_so()).await == Ok(false) {
             self.sleep(POLL).await?;
         }
         Ok(())
+    }
+
+    /// The first result of `read`. `None` if the node exits, or has had all of `limit`. The machine may be too slow to tell.
+    pub(in crate::workload) async fn read_unless_refused<R>(
+        &mut self,
+        node: Node,
+        limit: Duration,
+        mut read: impl AsyncFnMut() -> Result<R, String>,
+    ) -> Result<Result<Option<R>, Reason>, Stop> {
+        let mut deadline = Deadline::new(limit);
+        while !self.has_exited(node)? {
+            self.watch()?;
+            if let Ok(Ok(found)) = timeout(ATTEMPT_MAX, read()).await {
+                return Ok(Ok(Some(found)));
+            }
+            match deadline.wait(|| self.launched()?.run_delays()).await {
+                Ok(()) => {}
+                Err(Expiry::Due) => break,
+                Err(Expiry::Overloaded) => {
+                    return Ok(
+                        Err(format!("the machine was too slow to tell whether n{node} serves").into()),
+                    );
+                }
+            }
+        }
+        Ok(Ok(None))
+    }
+
+    fn has_exited(&mut self, node: Node) -> Result<bool, Stop> {
+        Ok(self.launched().map_or(Ok(false), |nodes| nodes.has_exited(node))?)
     }
 
     /// For a node that is down. `change` counts its changes, and the history says `what` they are.

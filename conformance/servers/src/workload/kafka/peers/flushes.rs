@@ -13,7 +13,7 @@ use super::others::{Attempt, Miss, Others, QUIET, require};
 use super::snapshots::PADDING;
 use super::voters::grant;
 use super::{FAR, Halt};
-use crate::workload::disk::{Early, Held, PLAYED_ERRORS, any_file, during_stall, is_log};
+use crate::workload::disk::{Early, Held, any_file, during_stall, is_log};
 use crate::workload::{Nemesis, Requirement};
 
 const COUNTS_FLUSHED: Requirement =
@@ -130,7 +130,7 @@ impl Others {
         let what = if held.has_errors() { what.to_owned() } else { format!("{what} after a stall") };
         let early =
             self.step(nemesis, requirement, &what, async |others| attempt(others, held).await).await?;
-        self.disk.as_ref().filter(|_| held.has_errors()).inspect(|disk| disk.record_errors(PLAYED_ERRORS));
+        self.disk.as_ref().filter(|_| held.has_errors()).inspect(|disk| disk.record_played_errors(&what));
         if early.is_some() || held.has_errors() {
             self.restart(nemesis)?;
         }

@@ -12,7 +12,7 @@ use super::epochs::PROTOCOL;
 use super::kills::LOGS_FIRST;
 use super::wire::Vote;
 use super::{ACCEPTS, LEADER, Peers, Played, SERVER, what, widen};
-use crate::workload::disk::{Disk, Early, Held, PLAYED_ERRORS, SLOW_FLUSH, any_file, during_stall};
+use crate::workload::disk::{Disk, Early, Held, SLOW_FLUSH, any_file, during_stall};
 use crate::workload::{Completed, Nemesis, Requirement, Stop};
 
 const STORES_HISTORY: Requirement = (
@@ -193,7 +193,7 @@ impl Peers {
         let (disk, when) = (disk_for(nemesis, held), if held.has_errors() { "" } else { " after a stall" });
         let awaited = what(&format!("{deed}{when}"));
         let early = nemesis.require(requirement, &awaited, async || step(self, disk.clone()).await).await?;
-        disk.filter(|_| held.has_errors()).inspect(|disk| disk.record_errors(PLAYED_ERRORS));
+        disk.filter(|_| held.has_errors()).inspect(|disk| disk.record_played_errors(deed));
         if early.is_some() || held.has_errors() {
             nemesis.crash(&[SERVER])?;
             nemesis.start(&[SERVER])?;

@@ -19,7 +19,7 @@ pub(super) async fn long_pipeline(s: &mut Script) -> Step {
     s.attempt.await_stage(Stage::NodeLost).await?;
     let (mut client, prefix) = (s.begin().await?, s.path(""));
     // A slow follower would take longer than `syncLimit` over them all.
-    let count = if s.context.slowdown > 1 { LONG / 5 } else { LONG };
+    let count = if s.context.is_alone { LONG / 5 } else { LONG };
     let pair = |_| [create_as(&prefix, EphemeralSequential), exists(&s.root)];
     client.post((0..count).flat_map(pair).collect()).await?;
     for number in 0..count {
