@@ -236,17 +236,18 @@ pub(super) async fn idle_connections(s: &mut Script) -> Step {
 /// A connection that stops within a request is idle too.
 pub(super) async fn unfinished_requests(s: &mut Script) -> Step {
     s.needs_value(IDLE).await?;
-    let (request, mut streams) = (frame(ApiKey::ApiVersions.key(), 0, 7, &[]), Vec::new());
-    for sent in [0, 2, 4, request.len() - 1] {
-        streams.push((sent, Instant::now(), send(s, &[&request[..sent]]).await?));
-    }
-    for (sent, began, mut stream) in streams {
-        let step = format!("a connection that has sent {sent} bytes of a request");
-        s.attempt.note_wait(format!("the end of {step}"))?;
-        same(&format!("the response on {step}"), receive(&mut stream, 3).await, vec![])?;
-        has_taken(&format!("the life of {step}"), began, number(IDLE))?;
-    }
-    Ok(())
+    let request = frame(ApiKey::ApiVersions.key(), 0, 7, &[]);
+    let [silent, in_length, after_length, in_body] =
+        [0, 2, 4, request.len() - 1].map(|sent| await_idle_close(s.fork(), &request[..sent]));
+    tokio::try_join!(silent, in_length, after_length, in_body).map(drop)
+}
+
+async fn await_idle_close(mut s: Script, sent: &[u8]) -> Step {
+    let (began, mut stream) = (Instant::now(), send(&mut s, &[sent]).await?);
+    let step = format!("a connection that has sent {} bytes of a request", sent.len());
+    s.attempt.note_wait("the end of each connection with an unfinished request".to_owned())?;
+    same(&format!("the response on {step}"), receive(&mut stream, 3).await, vec![])?;
+    has_taken(&format!("the life of {step}"), began, number(IDLE))
 }
 
 /// The controller elects the preferred leader by itself, once in each interval.
