@@ -67,6 +67,10 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
     if part.is_workload() {
         words.extend(plan.workload.time.map(|time| format!("--workload-time {}s", time.as_secs().max(1))));
         words.extend(plan.workload.nodes.map(|nodes| format!("--nodes {nodes}")));
+        // A real cluster that runs alone plays other sequences.
+        words.extend(
+            target.asked.filter(|_| target.starts_processes).map(|count| format!("--threads {count}")),
+        );
     } else {
         words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
     }

@@ -132,7 +132,7 @@ pub struct Target {
     /// See [`Self::of_processes`].
     pub(crate) starts_processes: bool,
     /// The value of `--threads`.
-    asked: Option<usize>,
+    pub(crate) asked: Option<usize>,
     /// See [`Self::with_workload`].
     pub(crate) workload: Option<RunWorkload>,
 }
