@@ -242,7 +242,7 @@ async fn drive<W: Workload>(
     let mut end = if round.is_alone { Instant::now() } else { began } + round.time;
     // Real clusters that run at once should end at once.
     if round.turns.is_some() && !round.is_alone {
-        end -= workload.time_of_later_faults().min(round.time / 5);
+        end -= workload.time_of_later_faults().min(round.time / 3);
     }
     schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, (end, round.extension)).await?;
 

@@ -27,10 +27,10 @@ const ROUND: Duration = Duration::from_secs(80);
 const LONG_ROUND: Duration = Duration::from_secs(180);
 
 /// How long faults are injected by default. The whole suite should take five minutes at most.
-const LAUNCHED_TIME: Duration = Duration::from_secs(80);
+const LAUNCHED_TIME: Duration = Duration::from_secs(70);
 
 /// By default a lone cluster gets up to this much more time, to play the sequences that others would have played beside it.
-const LONE_EXTENSION: Duration = Duration::from_secs(280);
+const LONE_EXTENSION: Duration = Duration::from_secs(290);
 
 /// How long someone else's cluster is under load by default.
 const SHARED_TIME: Duration = Duration::from_secs(15);

@@ -30,8 +30,8 @@ use crate::workload::{Completed, FAILS_OVER, Nemesis, Reason, Requirement, Stop,
 const KNOWS_VOTERS: Requirement =
     ("kraft/voters/2", "that a node's voters are those of the last change, also one that it has missed");
 
-/// About how long all this takes.
-pub(super) const TIME: Duration = Duration::from_secs(15);
+/// About how long all this takes, with the played peers that need its `kraft.version`.
+pub(super) const TIME: Duration = Duration::from_secs(23);
 
 /// With the drawn settings, the leader's log begins after the change by then.
 const UNTIL_SNAPSHOT: Duration = Duration::from_secs(7);
