@@ -46,8 +46,12 @@ pub(in crate::workload) fn replace(
 }
 
 /// Removes the indexes of one segment in each log, as an operator does with damaged ones. Returns the number of such segments.
-/// Kafka rebuilds all indexes of a segment that lacks its `.index`.
-pub(in crate::workload) fn remove_indexes(files: &dyn Files, rng: &mut Rng) -> io::Result<usize> {
+/// The other indexes go only with the `.index`, and only if the broker then `rebuilds_all`.
+pub(in crate::workload) fn remove_indexes(
+    files: &dyn Files,
+    rebuilds_all: bool,
+    rng: &mut Rng,
+) -> io::Result<usize> {
     let mut count = 0;
     for (folder, names) in folders_with(files, |name| base_offset(name).is_some()) {
         let indexes = |base: u64| ["index", "timeindex", "txnindex"].map(|it| format!("{base:020}.{it}"));
@@ -55,7 +59,8 @@ pub(in crate::workload) fn remove_indexes(files: &dyn Files, rng: &mut Rng) -> i
         let Some(chosen) = rng.choice(Vec::from_iter(indexed.filter(|it| names.contains(&it[0])))) else {
             continue;
         };
-        for name in chosen[..rng.usize(1..=chosen.len())].iter().filter(|name| names.contains(name)) {
+        let lost = if rebuilds_all { rng.usize(1..=chosen.len()) } else { 1 };
+        for name in chosen[..lost].iter().filter(|name| names.contains(name)) {
             files.remove(&join(&folder, name))?;
         }
         count += 1;
@@ -89,12 +94,15 @@ mod tests {
     #[test]
     fn no_other_index_goes_without_that_of_the_offsets() {
         let names = ["index", "log", "timeindex", "txnindex"].map(|it| format!("t-0/{:020}.{it}", 7));
-        let kept = BTreeSet::from_iter((0..20).map(|seed| {
-            let scratch = directory_with(&names.each_ref().map(|name| (name.as_str(), &b"x"[..])));
-            let (directory, rng) = (&scratch.path().to_owned(), &mut Rng::with_seed(seed));
-            assert_eq!([(); 2].map(|()| remove_indexes(directory, rng).unwrap()), [1, 0]);
-            names.each_ref().map(|name| u8::from(directory.join(name).exists()))
-        }));
-        assert_eq!(kept, [[0, 1, 0, 0], [0, 1, 0, 1], [0, 1, 1, 1]].into());
+        let kept = |rebuilds_all| {
+            BTreeSet::from_iter((0..20).map(|seed| {
+                let scratch = directory_with(&names.each_ref().map(|name| (name.as_str(), &b"x"[..])));
+                let (directory, rng) = (&scratch.path().to_owned(), &mut Rng::with_seed(seed));
+                assert_eq!([(); 2].map(|()| remove_indexes(directory, rebuilds_all, rng).unwrap()), [1, 0]);
+                names.each_ref().map(|name| u8::from(directory.join(name).exists()))
+            }))
+        };
+        assert_eq!(kept(false), [[0, 1, 1, 1]].into());
+        assert_eq!(kept(true), [[0, 1, 0, 0], [0, 1, 0, 1], [0, 1, 1, 1]].into());
     }
 }

@@ -25,8 +25,12 @@ pub(super) const LOST_INDEXES: &str = "lost-indexes";
 pub(super) fn remove_indexes(client: &mut Client, nemesis: &Nemesis<'_, Op>, node: Node) -> Result<(), Stop> {
     let mut completed = nemesis.can_corrupt();
     let what = "segments that lose indexes";
+    // Kafka 2.2 goes on with empty indexes, and then returns aborted records.
+    let rebuilds_all = client.shared.support().is_current;
     if completed.is_ok()
-        && nemesis.change_files(node, what, |files| damage::remove_indexes(files, &mut client.rng))? == 0
+        && nemesis
+            .change_files(node, what, |files| damage::remove_indexes(files, rebuilds_all, &mut client.rng))?
+            == 0
     {
         completed = Err("no segment under {{dir}} has an index with Kafka's name".into());
     }
