@@ -63,6 +63,11 @@ impl Broadcast {
         write_packet(&mut self.unsent, kind, zxid, None);
     }
 
+    pub(super) fn queue_snapshot(&mut self, tree: &[u8], zxid: i64) {
+        self.queue(packet::SNAP, zxid);
+        self.unsent.extend([tree, SIGNATURE].concat());
+    }
+
     /// Queues proposals. Failed requests fit any tree.
     pub(super) fn propose(&mut self, count: i64) {
         for zxid in self.proposed + 1..=self.proposed + count {
@@ -172,8 +177,7 @@ impl Peers {
             Start::Snapshot(tree, through) => {
                 let through = through(own.zxid, zero);
                 (leader.proposed, leader.committed) = (through.max(zero), through.max(zero));
-                leader.queue(packet::SNAP, through);
-                leader.unsent.extend([tree, SIGNATURE].concat());
+                leader.queue_snapshot(tree, through);
             }
         }
         leader.advance();

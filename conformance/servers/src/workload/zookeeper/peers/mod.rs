@@ -9,6 +9,7 @@ mod epochs;
 mod flushes;
 mod holes;
 mod kills;
+mod late_flushes;
 mod new_files;
 mod retries;
 mod votes;

@@ -1,0 +1,75 @@
+//! A flush ends only after a new leader has replaced what it covers. It must then count for nothing.
+
+use std::time::Duration;
+
+use highwater_conformance_history::zookeeper::Op;
+use highwater_jute::quorum::packet;
+use tokio::time::{sleep, timeout};
+
+use super::broadcasts::{BATCH, Broadcast, KEEPS_UP, Start, established};
+use super::kills::LOGS_FIRST;
+use super::wire::tree;
+use super::{Peers, Played, SERVER, restart, what, widen};
+use crate::workload::disk::{Disk, Held, SLOW_FLUSH};
+use crate::workload::{Nemesis, Stop};
+
+/// A server that has not joined the new leader by then may be waiting for its flush, as it is allowed to.
+const UNTIL_JOIN: Duration = Duration::from_millis(800);
+
+impl Peers {
+    pub(super) async fn end_flushes_late(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        for (how, snapshot) in [("TRUNC", None), ("SNAP", Some(tree(0)))] {
+            let (disk, step) = (nemesis.disk(SERVER).ok(), what(&format!("take a {how} during a flush")));
+            let replace = async || self.replace_during_flush(disk.as_ref(), snapshot.as_deref()).await;
+            let (kept, _leader) = nemesis.require(KEEPS_UP, &step, replace).await?;
+            // A later flush could correct what this one has stored.
+            nemesis.sleep(SLOW_FLUSH).await?;
+            restart(nemesis)?;
+            self.connections.clear();
+            let last = nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid;
+            if last < kept {
+                let found = format!(
+                    "n{SERVER}, whose peers the suite plays, took a {how} to {kept:#x} during a flush, and returned from a kill with {last:#x}"
+                );
+                return Err(Stop::Violated(LOGS_FIRST, found));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the zxid at which the server's history now ends, and its leader.
+    async fn replace_during_flush(
+        &mut self,
+        disk: Option<&Disk<Op>>,
+        snapshot: Option<&[u8]>,
+    ) -> Played<(i64, Broadcast)> {
+        let mut former = self.admit(Start::Diff).await?;
+        let (acknowledged, mut stall) = (former.proposed, disk.and_then(|disk| disk.stall(Held::Logs)));
+        former.propose(BATCH);
+        former.flush().await?;
+        sleep(SLOW_FLUSH / 2).await;
+        drop(former);
+        let (link, own, epoch) = {
+            let mut join = Box::pin(self.propose("a leader and its followers", established, 1));
+            match timeout(UNTIL_JOIN, &mut join).await {
+                Ok(joined) => joined?,
+                Err(_) => {
+                    stall = None;
+                    join.await?
+                }
+            }
+        };
+        let (mut leader, zero) = (Broadcast::new(link, epoch), epoch << 32);
+        let kept = if snapshot.is_some() { zero + 1 } else { acknowledged };
+        match snapshot {
+            Some(tree) => leader.queue_snapshot(tree, kept),
+            None => leader.queue(if own.zxid > kept { packet::TRUNC } else { packet::DIFF }, kept),
+        }
+        widen(&mut self.current, epoch);
+        leader.queue(packet::NEW_LEADER, zero);
+        leader.flush().await?;
+        sleep(SLOW_FLUSH / 2).await;
+        drop(stall);
+        leader.await_new_leader_ack(zero).await.map(|()| (kept, leader))
+    }
+}
