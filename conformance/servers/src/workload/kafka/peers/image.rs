@@ -20,6 +20,7 @@ use crate::workload::kafka::topics::MIN_ISR;
 pub(super) const ACTIVE: [i32; 3] = [8_990, 8_991, 8_992];
 pub(super) const FENCED: [i32; 2] = [8_993, 8_994];
 const STOPPING: i32 = 8_995;
+const FIRST_OLD: i32 = 8_800;
 
 /// The epochs of all brokers and partitions.
 pub(super) const BROKER_EPOCH: i64 = 5;
@@ -90,6 +91,16 @@ pub(super) fn normalized(mut record: MetadataRecord) -> MetadataRecord {
         }
         MetadataRecord::RegisterController(it) => it.features.sort(),
         MetadataRecord::ProducerIds(it) => (it.broker, it.broker_epoch) = (NodeId(-1), -1),
+        _ => {}
+    }
+    record
+}
+
+/// A controller may fill in the directories that an old record lacks.
+pub(super) fn without_directories(mut record: MetadataRecord) -> MetadataRecord {
+    match &mut record {
+        MetadataRecord::Partition(it) => it.directories.clear(),
+        MetadataRecord::RegisterBroker(it) => it.directories.clear(),
         _ => {}
     }
     record
@@ -167,6 +178,22 @@ impl Cluster {
         [written, vec![broker(leaving, true), broker(joining, false), controller]]
     }
 
+    /// The log of a cluster that was upgraded has records of earlier versions. These are for each level that changes one.
+    pub(super) fn old_records(&self) -> Vec<(MetadataVersion, [MetadataRecord; 3])> {
+        let lowest = self.oldest_metadata.max(MetadataVersion::LOWEST);
+        let mut all = Vec::from_iter((lowest.0..self.metadata_version().0).map(|level| {
+            let (name, id) = (format!("played-level-{level}"), FIRST_OLD + i32::from(level));
+            let records: [MetadataRecord; 3] = [
+                RegisterBrokerRecord { fenced: true, ..self.broker(id) }.into(),
+                TopicRecord { name, topic: played_uuid(id) }.into(),
+                PartitionRecord { topic: played_uuid(id), ..partition(WIDE, &ACTIVE) }.into(),
+            ];
+            (MetadataVersion(level), records)
+        }));
+        all.dedup_by_key(|(level, records)| records.each_ref().map(|record| level.of(record)));
+        all
+    }
+
     fn broker(&self, id: i32) -> RegisterBrokerRecord {
         let features = self.features.iter().map(|it| SupportedFeature {
             name: it.name.to_string(),
@@ -204,14 +231,23 @@ impl Cluster {
     }
 
     /// Continues a log in its last epoch.
-    pub(super) fn batch_of(&self, (epoch, offset): LogEnd, records: &[MetadataRecord]) -> Vec<u8> {
-        // Kafka exits at a batch whose records have different timestamps.
-        let (mut batch, time) = (BatchBuilder::new(offset, epoch), now());
-        for record in records {
-            let mut value = Vec::new();
-            record.encode(self.metadata_version().of(record), &mut value);
-            batch.record(time, None, Some(&value));
-        }
-        batch.build()
+    pub(super) fn batch_of(&self, end: LogEnd, records: &[MetadataRecord]) -> Vec<u8> {
+        batch_at(self.metadata_version(), end, records)
     }
+}
+
+/// A batch as a controller writes it at this level.
+pub(super) fn batch_at(
+    level: MetadataVersion,
+    (epoch, offset): LogEnd,
+    records: &[MetadataRecord],
+) -> Vec<u8> {
+    // Kafka exits at a batch whose records have different timestamps.
+    let (mut batch, time) = (BatchBuilder::new(offset, epoch), now());
+    for record in records {
+        let mut value = Vec::new();
+        record.encode(level.of(record), &mut value);
+        batch.record(time, None, Some(&value));
+    }
+    batch.build()
 }

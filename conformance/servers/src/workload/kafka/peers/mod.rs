@@ -27,6 +27,7 @@ use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
 use highwater_core::batch::Voter;
+use highwater_core::controller::MetadataVersion;
 use highwater_proxy::Messages;
 use highwater_wire::messages::broker_registration::request::{Feature, Listener};
 use highwater_wire::messages::{BrokerRegistrationRequest, VoteRequest};
@@ -97,6 +98,8 @@ struct Cluster {
     id: Str,
     /// Each allows only its finalized level, if it has one.
     features: Vec<Feature>,
+    /// The lowest level that the node supports.
+    oldest_metadata: MetadataVersion,
     /// For played brokers. It has the controller's own address, under a name that no node connects to.
     listener: Listener,
     epoch: i32,
@@ -287,6 +290,7 @@ impl Cluster {
                 max_supported_version: level.unwrap_or(supported.max_version),
             }
         });
+        let metadata = versions.supported_features.iter().find(|it| it.name == MetadataVersion::FEATURE);
         let (host, port) = client.shared.context.controllers[&node].rsplit_once(':').unwrap_or_default();
         let listener = Listener {
             name: "PLAYED".into(),
@@ -297,6 +301,7 @@ impl Cluster {
         Ok(Self {
             id,
             features: features.collect(),
+            oldest_metadata: MetadataVersion(metadata.map_or(i16::MAX, |it| it.min_version)),
             listener,
             epoch: quorum.leader_epoch,
             node,

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use super::contents::{Contents, ids};
 use super::followers::observer;
-use super::image::normalized;
-use super::leaders::{FETCHES_SNAPSHOTS, Fetch};
+use super::image::{batch_at, normalized, without_directories};
+use super::leaders::{FETCHES_SNAPSHOTS, Fetch, REPLICATES};
 use super::listeners::Body;
 use super::messages::LogEnd;
 use super::others::{Attempt, Miss, Others, PROMPTLY, require};
@@ -113,7 +113,12 @@ impl Others {
     async fn read_back(&mut self) -> Attempt<bool> {
         let fetch = self.install(&[]).await?;
         let installed = fetch.log;
-        let fetch = self.append(fetch, &[self.epoch], -1).await?;
+        let (mut fetch, old) = (self.append(fetch, &[self.epoch], -1).await?, self.cluster.old_records());
+        for (level, records) in &old {
+            let end = (fetch.log.0, fetch.log.1 + records.len() as i64);
+            fetch.request.respond(self.with_records(batch_at(*level, fetch.log, records)));
+            fetch = self.fetch_from(REPLICATES, end, &format!("records of metadata.version {level}")).await?;
+        }
         let [written, kept] = self.cluster.rare_records().map(|all| [all, vec![set(IN_LOG)]].concat());
         let fetch = self.append_records(fetch, &written, -1).await?;
         let with_setting = fetch.log;
@@ -148,6 +153,13 @@ impl Others {
             self.cluster.image().into_iter().chain(kept.into_iter().filter(|_| id.1 >= with_setting.1));
         for record in expected.map(normalized) {
             require(KEEPS_METADATA, found.contains(&record), format!("{has} that lacks {record:?}"))?;
+        }
+        let found = Vec::from_iter(found.into_iter().map(without_directories));
+        for (level, records) in old.into_iter().filter(|_| id.1 >= with_setting.1) {
+            for record in records.map(normalized).map(without_directories) {
+                let text = format!("{has} that lacks a record from metadata.version {level}: {record:?}");
+                require(KEEPS_METADATA, found.contains(&record), text)?;
+            }
         }
         Ok(id != installed)
     }
