@@ -180,6 +180,10 @@ impl Builder for Started {
         self.starter.at_once(asked, || drop(self.kept.take()))
     }
 
+    fn stop_kept_processes(&mut self) {
+        self.kept.take();
+    }
+
     /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;

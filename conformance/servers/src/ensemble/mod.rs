@@ -160,6 +160,10 @@ impl Builder for StartedEnsemble {
         self.starter.at_once(asked, || drop(self.kept.take()))
     }
 
+    fn stop_kept_processes(&mut self) {
+        self.kept.take();
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();

@@ -24,6 +24,7 @@ pub(super) struct Pool<'a> {
 pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnOnce(&Pool<'_>) -> T) -> T {
     let Runner { target, options, threads, .. } = *runner;
     let (can, known) = (&runner.can, &runner.plan.known);
+    let leniency = timing::Leniency { is_crowded: runner.is_beside_workload, ..Default::default() };
     let (jobs, waiting) = channel::<(usize, Job, Instant)>();
     let (done, runs) = channel();
     let (waiting, failed) = (&Mutex::new(waiting), &AtomicUsize::new(usize::MAX));
@@ -40,7 +41,12 @@ pub(super) fn with<T>(domain: &dyn Domain, runner: &Runner<'_>, search: impl FnO
                     let run = wanted.then(|| {
                         let mut attempt = || play(domain, target, &job, &mut builder, options.seed);
                         match timing::is_real_time(target, can, &job.head) {
-                            true => timing::confirmed(Default::default(), attempt, |run| &mut run.verdict).0,
+                            true => {
+                                timing::confirmed(leniency, &|| runner.goes_on(), attempt, |run| {
+                                    &mut run.verdict
+                                })
+                                .0
+                            }
                             false => attempt(),
                         }
                     });
@@ -73,6 +79,7 @@ fn play(
     let played = caught_outside_steps(|| {
         let mut builder = kept.take().map_or_else(|| target.builder(), Ok)?;
         let run = domain.run(job, builder.as_mut(), seed);
+        timing::stop_if_late(builder.as_mut(), &run.verdict);
         if !matches!(run.verdict, Verdict::Inconclusive { .. }) {
             *kept = Some(builder);
         }

@@ -268,9 +268,18 @@ impl Shared<'_> {
             let tree = self.draw(number);
             let mut head = head(self.plan, &self.can, number);
             let mut play = |head: &Scenario| {
-                let mut attempt = || tree.current().play(head, builder.as_mut(), self.plan.seed);
+                let mut attempt = || {
+                    let run = tree.current().play(head, builder.as_mut(), self.plan.seed);
+                    timing::stop_if_late(builder.as_mut(), &run.played.verdict);
+                    run
+                };
                 match timing::is_real_time(self.target, &self.can, head) {
-                    true => timing::confirmed(Default::default(), attempt, |run| &mut run.played.verdict).0,
+                    true => {
+                        timing::confirmed(Default::default(), self.goes_on, attempt, |run| {
+                            &mut run.played.verdict
+                        })
+                        .0
+                    }
                     false => attempt(),
                 }
             };

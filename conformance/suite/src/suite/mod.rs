@@ -179,7 +179,7 @@ fn likely_seconds(scenario: &Scenario) -> usize {
     scenario.steps.iter().map(|line| of(&line.step)).sum()
 }
 
-/// If so many cases are too slow at once, and the first of them fails alone, the run ends.
+/// If so many cases that were too slow wait to be played alone, and the first of them does not pass, the others are skipped.
 const TOO_SLOW_MAX: usize = 3;
 
 struct Shared<'a> {
@@ -210,7 +210,7 @@ impl Shared<'_> {
         let is_crowded = || self.too_slow.load(Ordering::Relaxed) > 0 || self.waits.never_has_system();
         while self.goes_on() && !(pauses && is_crowded()) {
             let Some(&place) = self.order.get(self.next.fetch_add(1, Ordering::Relaxed)) else { return };
-            let case = self.case(place, &mut builder);
+            let case = self.case(place, pauses, &mut builder);
             if !pauses {
                 self.give_up_without_system(&case);
             }
@@ -226,16 +226,23 @@ impl Shared<'_> {
         let places = std::mem::take(&mut *self.crowded.lock().unwrap_or_else(PoisonError::into_inner));
         let mut builder = None;
         for (number, place) in places.into_iter().enumerate().take_while(|_| self.goes_on()) {
-            let case = self.case(place, &mut builder);
+            let case = self.case(place, false, &mut builder);
             self.give_up_without_system(&case);
             // Servers that spin overload the machine themselves. Each further case would take minutes.
-            if let Some(used) = builder.take_if(|_| case.violates && number == 0 && too_slow >= TOO_SLOW_MAX)
-            {
+            if let Some(used) = builder.take_if(|_| case.violates && too_slow >= TOO_SLOW_MAX + number) {
                 let why =
                     "which fails alone, after several cases found the machine too slow; try --threads 1";
                 self.target.knowledge.halt(used.as_ref(), format!("not played after {}, {why}", case.id));
             }
             let has_helped = case.verdict != Verdict::Inconclusive;
+            // The run cannot pass any more, and the workload may find a violation that needs no deadline.
+            if !has_helped && too_slow >= TOO_SLOW_MAX + number {
+                let why = "which has no verdict alone either, after several cases found the machine too slow";
+                self.target
+                    .knowledge
+                    .no_system
+                    .get_or_init(|| format!("not played after {}, {why}", case.id));
+            }
             self.observer.played(&case, self.done.load(Ordering::Relaxed), self.items.len());
             keep(place, case);
             if !has_helped {
@@ -253,10 +260,11 @@ impl Shared<'_> {
         }
     }
 
-    fn case(&self, place: usize, builder: &mut Option<Box<dyn Builder>>) -> CaseReport {
+    /// For `is_crowded`, see [`timing::Leniency`].
+    fn case(&self, place: usize, is_crowded: bool, builder: &mut Option<Box<dyn Builder>>) -> CaseReport {
         let (item, began) = (&self.items[place], Instant::now());
         let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
-        let (mut played, mut note) = self.play(item, is_built_in, builder);
+        let (mut played, mut note) = self.play(item, is_built_in, is_crowded, builder);
         let is_refused = matches!(played.verdict, play::Verdict::Skip { .. }) && played.scenes.is_empty();
         let has_needs = |one: &dyn Builder| play::needs(&item.scenario).is_subset(&one.capabilities());
         let mut reduced = None;
@@ -267,7 +275,7 @@ impl Shared<'_> {
             && let Some(scenario) = one_node::reduced(&item.scenario)
         {
             let alone = Item { scenario, ..item.clone() };
-            let (again, its_note) = self.play(&alone, is_built_in, builder);
+            let (again, its_note) = self.play(&alone, is_built_in, is_crowded, builder);
             if !matches!(again.verdict, play::Verdict::Skip { .. }) || !again.scenes.is_empty() {
                 (played, note) = (again, its_note.or_else(|| Some("played on one node".to_owned())));
                 reduced = Some(alone);
@@ -300,6 +308,7 @@ impl Shared<'_> {
         &self,
         Item { id, scenario, .. }: &Item,
         is_built_in: bool,
+        is_crowded: bool,
         kept: &mut Option<Box<dyn Builder>>,
     ) -> (Played, Option<String>) {
         let unplayed = |because| Played::new(play::Verdict::Inconclusive { because }, Vec::new());
@@ -311,6 +320,9 @@ impl Shared<'_> {
         let mut attempt = || match kept.take().map_or_else(|| self.target.builder(), Ok) {
             Ok(mut builder) => {
                 let played = try_play(|| how(scenario, builder.as_mut(), self.options.seed));
+                if let Ok(played) = &played {
+                    timing::stop_if_late(builder.as_mut(), &played.verdict);
+                }
                 *kept = played.is_ok().then_some(builder);
                 played.unwrap_or_else(|panicked| *panicked)
             }
@@ -325,8 +337,9 @@ impl Shared<'_> {
         let leniency = timing::Leniency {
             doubts_expectations: is_built_in && scenario.about() != ScenarioKind::Quorum && !is_settled,
             varies: scenario.demand == RequirementLevel::Varies,
+            is_crowded,
         };
-        timing::confirmed(leniency, attempt, |played| &mut played.verdict)
+        timing::confirmed(leniency, &|| self.goes_on(), attempt, |played| &mut played.verdict)
     }
 }
 

@@ -111,6 +111,10 @@ impl Builder for Prepared {
         self.builder.at_once(asked)
     }
 
+    fn stop_kept_processes(&mut self) {
+        self.builder.stop_kept_processes();
+    }
+
     fn design(&self) -> Design {
         self.knowledge.design.lock().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
     }

@@ -282,6 +282,44 @@ fn overload_ends_the_run_only_if_a_case_fails_alone_too() {
     assert_eq!(verdicts, [Verdict::Fail]);
 }
 
+#[test]
+fn overload_without_a_verdict_alone_skips_the_other_cases() {
+    let verdicts = after_an_overload("append n1 broken");
+    assert_eq!(verdicts, [&[Verdict::Inconclusive; TOO_SLOW_MAX][..], &[Verdict::Skip; 2]].concat());
+}
+
+#[test]
+fn processes_that_miss_a_deadline_are_stopped() {
+    struct Keeping(std::sync::Arc<AtomicBool>);
+
+    impl Builder for Keeping {
+        fn name(&self) -> String {
+            Odd.name()
+        }
+
+        fn capabilities(&self) -> BTreeSet<Capability> {
+            Odd.capabilities()
+        }
+
+        fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+            Odd.build(setup)
+        }
+
+        fn stop_kept_processes(&mut self) {
+            self.0.store(true, Ordering::SeqCst);
+        }
+    }
+
+    let are_stopped = ["append n1 x", "append n1 refuse", "append n1 late"].map(|step| {
+        let stopped = std::sync::Arc::new(AtomicBool::new(false));
+        let shared = stopped.clone();
+        let target = Target::of_processes("odd", move || Ok(Box::new(Keeping(shared.clone()))));
+        run(&target, &[item("T-01", "must", step)], &Options::default(), &Silent).expect("a run");
+        stopped.load(Ordering::SeqCst)
+    });
+    assert_eq!(are_stopped, [false, false, true]);
+}
+
 /// The verdicts of these cases on processes, of which so many run at once.
 fn on_processes(at_once: usize, items: &[Item], options: &Options) -> Vec<Verdict> {
     let target = Target::of_processes("odd", || Ok(Box::new(Odd)));

@@ -12,7 +12,7 @@ use super::Target;
 use crate::checks::{is_data_loss, relies_on_clocks};
 use crate::play::{Failure, SLOW, Verdict, live};
 use crate::scenario::{Scenario, ScenarioKind};
-use crate::targets::Capability;
+use crate::targets::{Builder, Capability};
 
 /// A thread that wakes this much too late shows a stall. The launch files have timeouts from half a second.
 const STALL: Duration = Duration::from_millis(500);
@@ -35,20 +35,24 @@ pub(crate) struct Leniency {
     pub(crate) doubts_expectations: bool,
     /// A correct system may fail it, unless it loses data. Such a failure needs no excuse.
     pub(crate) varies: bool,
+    /// Other systems are running, and it is played again without them if the machine was too slow.
+    pub(crate) is_crowded: bool,
 }
 
 /// Plays once, and again if the failure may be due to timing. Also returns a note if the verdict leaves something out.
 pub(crate) fn confirmed<T>(
     leniency: Leniency,
+    goes_on: &dyn Fn() -> bool,
     attempt: impl FnMut() -> T,
     verdict: fn(&mut T) -> &mut Verdict,
 ) -> (T, Option<String>) {
-    confirmed_under(overload, leniency, attempt, verdict)
+    confirmed_under(overload, leniency, goes_on, attempt, verdict)
 }
 
 fn confirmed_under<T>(
     mut overload: impl FnMut() -> Option<String>,
-    Leniency { doubts_expectations, varies }: Leniency,
+    Leniency { doubts_expectations, varies, is_crowded }: Leniency,
+    goes_on: &dyn Fn() -> bool,
     mut attempt: impl FnMut() -> T,
     verdict: fn(&mut T) -> &mut Verdict,
 ) -> (T, Option<String>) {
@@ -60,6 +64,17 @@ fn confirmed_under<T>(
     let is_expectation = failure.invariant.is_none();
     let slowness = stall.or_else(|| load.clone());
     if slowness.is_none() && !(doubts_expectations && is_expectation) {
+        return (first, None);
+    }
+    let unconfirmed = match &slowness {
+        _ if !has_deadline(&failure) => None,
+        _ if !goes_on() => Some(format!("the run ended before a second attempt. {failure}")),
+        // The other systems may be failing in the same way, and their load would excuse a second wait too.
+        Some(slowness) if is_crowded && !varies => Some(format!("{SLOW}: {slowness}. {failure}")),
+        _ => None,
+    };
+    if let Some(because) = unconfirmed {
+        *verdict(&mut first) = Verdict::Inconclusive { because };
         return (first, None);
     }
     let (mut second, stall) = watched(&mut attempt);
@@ -87,6 +102,14 @@ fn confirmed_under<T>(
         *verdict(&mut second) = Verdict::Inconclusive { because };
     }
     (second, None)
+}
+
+/// Servers that have missed a deadline are not reused. Their repair would be another wait in vain, and if they keep retrying,
+/// their own load would excuse them.
+pub(crate) fn stop_if_late(builder: &mut dyn Builder, verdict: &Verdict) {
+    if verdict.failure().is_some_and(has_deadline) {
+        builder.stop_kept_processes();
+    }
 }
 
 /// Whether it came at the end of a wait.
@@ -150,11 +173,15 @@ mod tests {
     }
 
     fn after_with(varies: bool, is_overloaded: bool, attempts: &[&Verdict]) -> Verdict {
-        let leniency = Leniency { doubts_expectations: true, varies };
+        let leniency = Leniency { doubts_expectations: true, varies, is_crowded: false };
+        judged(leniency, true, is_overloaded, attempts)
+    }
+
+    fn judged(leniency: Leniency, goes_on: bool, is_overloaded: bool, attempts: &[&Verdict]) -> Verdict {
         let mut attempts = attempts.iter().copied().cloned();
         let overload = || is_overloaded.then(|| "overloaded".to_owned());
         let attempt = || attempts.next().expect("no further attempt");
-        let (verdict, _) = confirmed_under(overload, leniency, attempt, |verdict| verdict);
+        let (verdict, _) = confirmed_under(overload, leniency, &|| goes_on, attempt, |verdict| verdict);
         assert_eq!(attempts.next(), None);
         verdict
     }
@@ -182,6 +209,16 @@ mod tests {
         for attempts in [[&lost, &lost], [&lost, &unmet], [&unmet, &lost]] {
             assert!(after_with(true, true, &attempts).was_too_slow());
         }
+    }
+
+    #[test]
+    fn wait_is_not_repeated_beside_busy_systems_or_after_the_run() {
+        let (late, wrong) = (failing("t leader n2, within 60 s", None), failing("t leader n2", None));
+        let crowded = Leniency { doubts_expectations: true, varies: false, is_crowded: true };
+        assert!(judged(crowded, true, true, &[&late]).was_too_slow());
+        assert_eq!(judged(crowded, true, true, &[&wrong, &Verdict::Pass]), Verdict::Pass);
+        assert_eq!(judged(crowded, true, false, &[&late, &late]), late);
+        assert!(matches!(judged(crowded, false, false, &[&late]), Verdict::Inconclusive { .. }));
     }
 
     #[test]

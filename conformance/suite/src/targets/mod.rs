@@ -189,6 +189,10 @@ pub trait Builder {
         Ok(1)
     }
 
+    /// Ends the processes that it has kept for its next system.
+    #[doc(hidden)]
+    fn stop_kept_processes(&mut self) {}
+
     /// Returns a reason if further cases would only repeat the last failure. A run then skips them.
     fn unusable(&self) -> Option<String> {
         None
