@@ -30,7 +30,7 @@ class Subject:
     launch: str = ""
     workload: str = ""
     samples: tuple[int, int] = (0, 0)
-    # How many simulated clusters have as much time under faults as a default run on two cores.
+    # How many simulated clusters have about as much time under faults as a default run on two cores.
     clusters: int = 0
 
     def kind(self, file: str) -> str | None:
