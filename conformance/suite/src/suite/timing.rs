@@ -70,7 +70,9 @@ fn confirmed_under<T>(
         _ if !has_deadline(&failure) => None,
         _ if !goes_on() => Some(format!("the run ended before a second attempt. {failure}")),
         // The other systems may be failing in the same way, and their load would excuse a second wait too.
-        Some(slowness) if is_crowded && !varies => Some(format!("{SLOW}: {slowness}. {failure}")),
+        Some(slowness) if is_crowded && is_expectation && !varies => {
+            Some(format!("{SLOW}: {slowness}. {failure}"))
+        }
         _ => None,
     };
     if let Some(because) = unconfirmed {
@@ -225,6 +227,9 @@ mod tests {
     fn missed_deadline_of_a_clause_is_never_a_pass() {
         let late = failing("all that was acknowledged, within 60 s", Some("isr/safety/4"));
         assert_eq!(after(false, &[&late]), late);
+        let crowded = Leniency { is_crowded: true, ..Leniency::default() };
+        let once = judged(crowded, true, true, &[&late, &Verdict::Pass]);
+        assert!(matches!(once, Verdict::Inconclusive { .. }) && !once.was_too_slow());
         for second in [&late, &Verdict::Pass] {
             assert!(matches!(after(true, &[&late, second]), Verdict::Inconclusive { .. }));
         }
