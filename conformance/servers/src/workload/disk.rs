@@ -152,7 +152,7 @@ impl<P: Protocol> Disk<P> {
     /// Likewise for [`PLAYED_ERRORS`], and for its step in which the node is to do this.
     pub(super) fn record_played_errors(&self, deed: &str) {
         self.record_errors(PLAYED_ERRORS);
-        self.record_errors(&format!("{PLAYED_ERRORS} as a node is to {deed}"));
+        self.record_errors(&format!("{PLAYED_ERRORS} at the step \"{deed}\""));
     }
 
     fn leave_out(&self, what: &str, error: &std::io::Error) {
@@ -175,6 +175,15 @@ impl<P: Protocol> Disk<P> {
     }
 }
 
+/// Gives the nodes time to begin a flush. Returns whether one has.
+pub(super) async fn await_flush(stalls: &[RecordedStall]) -> bool {
+    let (began, is_held) = (Instant::now(), || stalls.iter().any(|it| it.held() > 0));
+    while began.elapsed() < UNTIL_FLUSH && !is_held() {
+        sleep(EARLY / 20).await;
+    }
+    is_held()
+}
+
 /// What a step has promised while the node could not flush. Only a power loss shows whether that was wrong.
 pub(super) type Early<T> = Option<(T, Vec<RecordedStall>)>;
 
@@ -191,10 +200,7 @@ pub(super) async fn during_stall<P: Protocol, T, E>(
     }
     let mut step = pin!(step);
     let has_waited = async {
-        let began = Instant::now();
-        while began.elapsed() < UNTIL_FLUSH && stalls.iter().all(|it| it.held() == 0) {
-            sleep(EARLY / 20).await;
-        }
+        await_flush(&stalls).await;
         // The first call that fails is slow.
         sleep(if held.has_errors() { EARLY * 3 / 2 } else { EARLY }).await;
     };

@@ -77,8 +77,7 @@ impl Peers {
             restart(nemesis)?;
             let acknowledged = leader.proposed;
             drop(leader);
-            self.connections.clear();
-            let last = nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid;
+            let last = self.zxid_after_kill(nemesis).await?;
             if last < acknowledged {
                 let found = format!(
                     "n{SERVER}, whose peers the suite plays, was killed when it had acknowledged {acknowledged:#x}, and returned with {last:#x}"

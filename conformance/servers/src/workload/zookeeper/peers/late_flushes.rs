@@ -8,45 +8,52 @@ use tokio::time::{sleep, timeout};
 
 use super::broadcasts::{BATCH, Broadcast, KEEPS_UP, Start, established};
 use super::kills::LOGS_FIRST;
-use super::wire::tree;
 use super::{Peers, Played, SERVER, restart, what, widen};
-use crate::workload::disk::{Disk, Held, SLOW_FLUSH};
-use crate::workload::{Nemesis, Stop};
+use crate::workload::disk::{Disk, Held, SLOW_FLUSH, await_flush};
+use crate::workload::{Completed, Nemesis, Stop};
 
 /// A server that has not joined the new leader by then may be waiting for its flush, as it is allowed to.
 const UNTIL_JOIN: Duration = Duration::from_millis(800);
 
 impl Peers {
-    pub(super) async fn end_flushes_late(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        for (how, snapshot) in [("TRUNC", None), ("SNAP", Some(tree(0)))] {
-            let (disk, step) = (nemesis.disk(SERVER).ok(), what(&format!("take a {how} during a flush")));
-            let replace = async || self.replace_during_flush(disk.as_ref(), snapshot.as_deref()).await;
-            let (kept, _leader) = nemesis.require(KEEPS_UP, &step, replace).await?;
-            // A later flush could correct what this one has stored.
-            nemesis.sleep(SLOW_FLUSH).await?;
-            restart(nemesis)?;
-            self.connections.clear();
-            let last = nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid;
-            if last < kept {
-                let found = format!(
-                    "n{SERVER}, whose peers the suite plays, took a {how} to {kept:#x} during a flush, and returned from a kill with {last:#x}"
-                );
-                return Err(Stop::Violated(LOGS_FIRST, found));
-            }
+    /// The new leader sends this snapshot, or else a TRUNC.
+    pub(super) async fn end_flush_late(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        snapshot: Option<&[u8]>,
+    ) -> Result<Completed, Stop> {
+        let disk = match nemesis.disk(SERVER) {
+            Ok(disk) => disk,
+            Err(why) => return Ok(Err(why)),
+        };
+        let how = if snapshot.is_some() { "SNAP" } else { "TRUNC" };
+        let replace = async || self.replace_during_flush(&disk, snapshot).await;
+        let (kept, _leader, completed) =
+            nemesis.require(KEEPS_UP, &what(&format!("take a {how} during a flush")), replace).await?;
+        // A later flush could correct what this one has stored.
+        nemesis.sleep(SLOW_FLUSH).await?;
+        restart(nemesis)?;
+        let last = self.zxid_after_kill(nemesis).await?;
+        if last < kept {
+            let found = format!(
+                "n{SERVER}, whose peers the suite plays, took a {how} to {kept:#x} during a flush, and returned from a kill with {last:#x}"
+            );
+            return Err(Stop::Violated(LOGS_FIRST, found));
         }
-        Ok(())
+        Ok(completed)
     }
 
-    /// Returns the zxid at which the server's history now ends, and its leader.
+    /// Returns the zxid at which the server's history now ends, its leader, and whether a flush was under way.
     async fn replace_during_flush(
         &mut self,
-        disk: Option<&Disk<Op>>,
+        disk: &Disk<Op>,
         snapshot: Option<&[u8]>,
-    ) -> Played<(i64, Broadcast)> {
+    ) -> Played<(i64, Broadcast, Completed)> {
         let mut former = self.admit(Start::Diff).await?;
-        let (acknowledged, mut stall) = (former.proposed, disk.and_then(|disk| disk.stall(Held::Logs)));
+        let (acknowledged, mut stall) = (former.proposed, disk.stall(Held::Logs));
         former.propose(BATCH);
         former.flush().await?;
+        let is_held = await_flush(stall.as_slice()).await;
         sleep(SLOW_FLUSH / 2).await;
         drop(former);
         let (link, own, epoch) = {
@@ -69,7 +76,13 @@ impl Peers {
         leader.queue(packet::NEW_LEADER, zero);
         leader.flush().await?;
         sleep(SLOW_FLUSH / 2).await;
+        let completed = match &stall {
+            _ if !is_held => Err("no flush was held".into()),
+            None => Err("the server joined no leader while its flush was held".into()),
+            _ if snapshot.is_none() && own.zxid <= kept => Err("the server had nothing to truncate".into()),
+            _ => Ok(()),
+        };
         drop(stall);
-        leader.await_new_leader_ack(zero).await.map(|()| (kept, leader))
+        leader.await_new_leader_ack(zero).await.map(|()| (kept, leader, completed))
     }
 }

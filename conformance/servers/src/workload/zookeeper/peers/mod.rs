@@ -194,6 +194,8 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-kills", Ok(()));
         led = peers.leave_hole(nemesis, settings, &mut rng, last).await?;
         record("played-stalls", peers.stall_disk(nemesis, client_address).await?);
+        record("played-late-truncation", peers.end_flush_late(nemesis, None).await?);
+        record("played-late-snapshot", peers.end_flush_late(nemesis, Some(&wire::tree(0))).await?);
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
         peers.refuse_learner(nemesis).await?;
         nemesis.require(PROPOSES, &what("wait for voters"), async || peers.pose_as_followers().await).await?;
@@ -201,9 +203,16 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
             record(PLAYED_ERRORS, Err(why));
         }
     } else {
-        ["played-kills", "played-stalls", "played-new-files", PLAYED_ERRORS]
-            .into_iter()
-            .for_each(|name| record(name, led.clone()));
+        [
+            "played-kills",
+            "played-stalls",
+            "played-late-truncation",
+            "played-late-snapshot",
+            "played-new-files",
+            PLAYED_ERRORS,
+        ]
+        .into_iter()
+        .for_each(|name| record(name, led.clone()));
     }
     record("played-hole", led);
     Ok(Ok(()))
@@ -373,6 +382,12 @@ impl Peers {
             }
         }
         compared
+    }
+
+    /// The last zxid of a server that has just been started again.
+    async fn zxid_after_kill(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<i64, Stop> {
+        self.connections.clear();
+        Ok(nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid)
     }
 
     /// Moves the server to a later round, in which it must vote for itself with its current epoch. Returns that vote.

@@ -29,9 +29,7 @@ impl Peers {
                     },
                 )?;
             nemesis.start(&[SERVER])?;
-            self.connections.clear();
-            let found =
-                nemesis.until(&what("vote after a kill"), async || self.new_round().await).await?.zxid;
+            let found = self.zxid_after_kill(nemesis).await?;
             if found != last {
                 let found = format!(
                     "n{SERVER}, whose peers the suite plays, had acknowledged {last:#x}, and returned with {found:#x} after a kill had left half a snapshot and an empty log file"
