@@ -1,8 +1,9 @@
 //! A time limit that does not count the time in which the machine was overloaded.
 
+use std::pin::Pin;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The polling interval.
 pub(super) const POLL: Duration = Duration::from_millis(40);
@@ -15,6 +16,16 @@ const RUN_DELAY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One look at the machine's load stands for at most this long.
 const SAMPLE_MAX: Duration = Duration::from_secs(3);
+
+/// The longest that one attempt may take, and how often the load is looked at meanwhile.
+const ATTEMPT_MAX: Duration = Duration::from_secs(30);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// One request that an election has left waiting must not use up the time.
+const ATTEMPTS_MIN: usize = 4;
+
+/// How long each server has waited for a core so far.
+type RunDelays<'a> = &'a mut dyn FnMut() -> Option<Vec<Duration>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expiry {
@@ -29,6 +40,7 @@ pub(super) struct Deadline {
     limit: Duration,
     began: Instant,
     counted: Duration,
+    attempts: usize,
     sampled: Instant,
     /// When the servers' run delays were last read, and what they were.
     run_delays: (Instant, Option<Vec<Duration>>),
@@ -43,6 +55,7 @@ impl Deadline {
             limit,
             began: now,
             counted: Duration::ZERO,
+            attempts: 0,
             sampled: now,
             run_delays: (now, None),
             starvation: None,
@@ -58,11 +71,32 @@ impl Deadline {
         self.counted < self.elapsed() / 2
     }
 
-    /// Waits for one polling interval. `run_delays` says how long each server has waited for a core so far.
-    pub(super) async fn wait(
+    /// `None` if it takes too long. Its time counts, so that a server that hangs is not taken for a slow machine.
+    pub(super) async fn attempt<R>(
         &mut self,
-        run_delays: impl FnOnce() -> Option<Vec<Duration>>,
-    ) -> Result<(), Expiry> {
+        attempt: Pin<&mut dyn Future<Output = R>>,
+        run_delays: RunDelays<'_>,
+    ) -> Option<R> {
+        let sampling = async {
+            loop {
+                sleep(SAMPLE_INTERVAL).await;
+                self.sample(run_delays).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = attempt => Some(result),
+            _ = timeout(ATTEMPT_MAX, sampling) => None,
+        }
+    }
+
+    /// Waits for one polling interval after an attempt that has failed.
+    pub(super) async fn wait(&mut self, run_delays: RunDelays<'_>) -> Result<(), Expiry> {
+        self.sample(run_delays).await;
+        self.count_failure(self.elapsed())
+    }
+
+    async fn sample(&mut self, run_delays: RunDelays<'_>) {
         if self.run_delays.0.elapsed() >= RUN_DELAY_INTERVAL {
             let (then, earlier) = std::mem::replace(&mut self.run_delays, (Instant::now(), run_delays()));
             let both = earlier.zip(self.run_delays.1.as_ref());
@@ -73,15 +107,20 @@ impl Deadline {
         // A late timer also shows a CPU quota or a suspended machine, which the load does not.
         let slowdown = load(self.starvation).max(before.elapsed().div_duration_f64(POLL));
         let passed = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
-        self.count(passed, slowdown, self.elapsed())
+        self.count(passed, slowdown);
     }
 
-    fn count(&mut self, passed: Duration, slowdown: f64, elapsed: Duration) -> Result<(), Expiry> {
+    fn count(&mut self, passed: Duration, slowdown: f64) {
         self.counted += passed.min(SAMPLE_MAX).div_f64(slowdown.max(1.0));
+    }
+
+    fn count_failure(&mut self, elapsed: Duration) -> Result<(), Expiry> {
+        self.attempts += 1;
+        let is_last = elapsed >= self.limit * SLOWDOWN_MAX;
         match self.counted >= self.limit {
-            true => Err(Expiry::Due),
-            false if elapsed >= self.limit * SLOWDOWN_MAX => Err(Expiry::Overloaded),
-            false => Ok(()),
+            true if is_last || self.attempts >= ATTEMPTS_MIN => Err(Expiry::Due),
+            false if is_last => Err(Expiry::Overloaded),
+            _ => Ok(()),
         }
     }
 }
@@ -123,15 +162,28 @@ mod tests {
         assert_eq!([after([5, 9]), after([4, 5])], [None, None]);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn attempts_that_hang_on_an_idle_machine_use_up_the_time() {
+        let _without_load = highwater_net::simulation::Simulation::begin(1);
+        for (each, seconds) in [(10, 60), (1000, 120)] {
+            let mut deadline = Deadline::new(Duration::from_secs(60));
+            let expiry = loop {
+                deadline.attempt(std::pin::pin!(sleep(Duration::from_secs(each))), &mut || None).await;
+                if let Err(expiry) = deadline.wait(&mut || None).await {
+                    break expiry;
+                }
+            };
+            assert_eq!((expiry, deadline.elapsed().as_secs()), (Expiry::Due, seconds));
+        }
+    }
+
     #[test]
     fn limit_stretches_with_the_load_until_the_machine_is_called_too_slow() {
         let end = |slowdown: f64| {
             let mut deadline = Deadline::new(Duration::from_secs(60));
             (1..).find_map(|second| {
-                Some((
-                    second,
-                    deadline.count(Duration::from_secs(1), slowdown, Duration::from_secs(second)).err()?,
-                ))
+                deadline.count(Duration::from_secs(1), slowdown);
+                Some((second, deadline.count_failure(Duration::from_secs(second)).err()?))
             })
         };
         assert_eq!(end(0.5), Some((60, Expiry::Due)));

@@ -1,13 +1,14 @@
 //! The faults of a real node's disk.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::{Action, Node, Protocol};
 use highwater_conformance_suite::targets::Capability;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use super::{ATTEMPT_MAX, Nemesis, describe};
+use super::{Nemesis, describe};
 use crate::launch::file::Injected;
 use crate::nodes::Nodes;
 use crate::workload::deadline::{Deadline, Expiry, POLL};
@@ -89,10 +90,12 @@ impl<T: Protocol> Nemesis<'_, T> {
         let mut deadline = Deadline::new(limit);
         while !self.has_exited(node)? {
             self.watch()?;
-            if let Ok(Ok(found)) = timeout(ATTEMPT_MAX, read()).await {
+            if let Some(Ok(found)) =
+                deadline.attempt(pin!(read()), &mut || self.launched()?.run_delays()).await
+            {
                 return Ok(Ok(Some(found)));
             }
-            match deadline.wait(|| self.launched()?.run_delays()).await {
+            match deadline.wait(&mut || self.launched()?.run_delays()).await {
                 Ok(()) => {}
                 Err(Expiry::Due) => break,
                 Err(Expiry::Overloaded) => {

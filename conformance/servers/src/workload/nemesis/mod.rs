@@ -3,6 +3,7 @@
 mod disks;
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -27,9 +28,6 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(60);
 
 /// A node that takes longer to stop is killed. It may be waiting for a quorum.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The longest that one attempt in `until` may take.
-const ATTEMPT_MAX: Duration = Duration::from_secs(30);
 
 /// A wait in `until` that takes longer throttles the clients.
 const THROTTLE_AFTER: Duration = Duration::from_secs(15);
@@ -539,12 +537,12 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 throttle.get_or_insert_with(Throttle::new);
                 self.show(&format!("has waited {} s for {what}", deadline.elapsed().as_secs()));
             }
-            let cause = match timeout(ATTEMPT_MAX, attempt()).await {
-                Ok(Ok(result)) => return Ok(result),
-                Ok(Err(cause)) => cause,
-                Err(_) => "no response".to_owned(),
+            let cause = match deadline.attempt(pin!(attempt()), &mut || self.launched()?.run_delays()).await {
+                Some(Ok(result)) => return Ok(result),
+                Some(Err(cause)) => cause,
+                None => "no response".to_owned(),
             };
-            if let Err(expiry) = deadline.wait(|| self.launched()?.run_delays()).await {
+            if let Err(expiry) = deadline.wait(&mut || self.launched()?.run_delays()).await {
                 let found = format!("waited {} s for {what}: {cause}", deadline.elapsed().as_secs());
                 return Err(match expiry {
                     // Someone else's cluster may have faults of its own.
