@@ -192,8 +192,8 @@ struct Shared<'a> {
     next: AtomicUsize,
     done: AtomicUsize,
     violated: AtomicBool,
-    /// The places of the cases that got no system, or found the machine too slow.
-    crowded: Mutex<Vec<usize>>,
+    /// The places of the cases that got no system, or found the machine too slow, each with how it ended.
+    crowded: Mutex<Vec<(usize, Option<String>)>>,
     /// How many of them found it too slow.
     too_slow: AtomicUsize,
     /// Only for a target of processes.
@@ -225,8 +225,12 @@ impl Shared<'_> {
         let too_slow = self.too_slow.swap(0, Ordering::Relaxed);
         let places = std::mem::take(&mut *self.crowded.lock().unwrap_or_else(PoisonError::into_inner));
         let mut builder = None;
-        for (number, place) in places.into_iter().enumerate().take_while(|_| self.goes_on()) {
-            let case = self.case(place, false, &mut builder);
+        for (number, (place, first)) in places.into_iter().enumerate().take_while(|_| self.goes_on()) {
+            let mut case = self.case(place, false, &mut builder);
+            if let Some(first) = first.filter(|_| case.verdict == Verdict::Pass) {
+                let own = case.because.map(|own| own + "; ").unwrap_or_default();
+                case.because = Some(format!("{own}passed alone; beside other cases, {first}"));
+            }
             self.give_up_without_system(&case);
             // Servers that spin overload the machine themselves. Each further case would take minutes.
             if let Some(used) = builder.take_if(|_| case.violates && too_slow >= TOO_SLOW_MAX + number) {
@@ -281,14 +285,14 @@ impl Shared<'_> {
                 reduced = Some(alone);
             }
         }
-        if has_no_system(&played) || played.verdict.was_too_slow() {
-            self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push(place);
-        }
         self.too_slow.fetch_add(played.verdict.was_too_slow().into(), Ordering::Relaxed);
         let reporter = Reporter { target: self.target, options: self.options };
         let mut case =
             reporter.report(reduced.as_ref().unwrap_or(item), &played, began.elapsed().as_secs_f64());
         case.because = case.because.or(note);
+        if has_no_system(&played) || played.verdict.was_too_slow() {
+            self.crowded.lock().unwrap_or_else(PoisonError::into_inner).push((place, case.because.clone()));
+        }
         if self.target.starts_processes {
             self.waits.count(&played, &case);
         }

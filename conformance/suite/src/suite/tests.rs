@@ -240,8 +240,8 @@ fn progress_is_judged_even_if_no_view_changes() {
     assert_eq!(failure.invariant.as_deref(), Some("kraft/snapshot/2"));
 }
 
-/// The verdicts of five cases with this step, of which the first three find the machine too slow, each on its own thread.
-fn after_an_overload(step: &str) -> Vec<Verdict> {
+/// Five cases with this step, of which the first three find the machine too slow, each on its own thread.
+fn overloaded(step: &str) -> Vec<CaseReport> {
     struct MainThreadWaits(AtomicUsize, AtomicBool, std::thread::ThreadId);
 
     impl Observer for MainThreadWaits {
@@ -270,8 +270,17 @@ fn after_an_overload(step: &str) -> Vec<Verdict> {
     target.knowledge.at_once.get_or_init(|| TOO_SLOW_MAX + 1);
     let items = ["T-01", "T-02", "T-03", "T-04", "T-05"].map(|id| item(id, "must", step));
     let observer = MainThreadWaits(0.into(), false.into(), std::thread::current().id());
-    let report = run(&target, &items, &Options::default(), &observer).expect("a run");
-    report.cases.iter().map(|case| case.verdict).collect()
+    run(&target, &items, &Options::default(), &observer).expect("a run").cases
+}
+
+fn after_an_overload(step: &str) -> Vec<Verdict> {
+    overloaded(step).iter().map(|case| case.verdict).collect()
+}
+
+#[test]
+fn case_that_passes_alone_names_its_first_failure() {
+    let notes = Vec::from_iter(overloaded("append n1 x").into_iter().filter_map(|case| case.because));
+    assert_eq!(notes, ["passed alone; beside other cases, the machine was too slow"; TOO_SLOW_MAX]);
 }
 
 #[test]
