@@ -69,6 +69,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     for (flag, is_given) in [
         ("--workload-time", arguments.workload_time.is_some()),
         ("--nodes", arguments.nodes.is_some()),
+        ("--sequence", !arguments.sequence.is_empty()),
         ("--histories", arguments.histories.is_some()),
     ] {
         if is_given && !parts.iter().any(Part::is_workload) {
@@ -83,6 +84,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     let mut plan = Plan::default();
     (plan.workload.time, plan.workload.nodes) = (arguments.workload_time, arguments.nodes);
     plan.workload.histories.clone_from(&arguments.histories);
+    plan.workload.sequences.clone_from(&arguments.sequence);
     plan.parts = parts;
     plan.time = arguments.search_time;
     plan.schedules = arguments.schedules.map(|count| count as usize);

@@ -65,3 +65,11 @@ fn mistaken_flags_are_refused_with_the_fix() {
     prints(2, "simulate workload kafka --trace", &["--seed N"]);
     prints(2, "simulate workload kafka --seeds 5000000000", &["expected at most"]);
 }
+
+#[test]
+fn only_chosen_sequences_are_drawn_and_each_must_be_played() {
+    let (printed, history) =
+        run(3, "zookeeper", "--nodes 1 --workload-time 5s --sequence torn-write,minority");
+    contains(&printed, &["--sequence minority was not played", "not chosen with --sequence"]);
+    assert!(history.matches("end in a torn write").count() > 2 && !history.contains(r#""pause""#));
+}

@@ -123,6 +123,11 @@ fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
 }
 
 #[test]
+fn misspelt_sequence_is_refused_with_the_names() {
+    prints(2, "conformance --target reference workload --sequence outages", &["'outage'", "pending-shrink"]);
+}
+
+#[test]
 fn history_gives_one_verdict_however_it_was_saved() {
     let (home, (first, rest)) = (scratch("home"), LOST_RECORD.split_once('\n').expect("lines"));
     let reversed = rest.lines().rev().map(|line| format!("{first}\n\n  {line}\n")).collect::<String>();

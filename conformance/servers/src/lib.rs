@@ -85,6 +85,8 @@ pub use launch::Launch;
 pub use product::Product;
 pub use running::{Running, RunningNode};
 pub use simulated::{Simulated, SimulatedMain, SimulatedStart};
+#[doc(hidden)]
+pub use workload::sequence_names;
 
 /// The address of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -87,6 +87,14 @@ impl LeftOut {
         other.reasons.into_iter().for_each(|((kind, name), reason)| self.record(kind, &name, Some(reason)));
     }
 
+    /// Why no cluster has played a sequence that the user chose.
+    pub(super) fn why_unplayed(&self, name: &str) -> Option<String> {
+        let part = (SEQUENCE, name.to_owned());
+        let lack = "the clusters lack the protocol, the nodes or the faults for it";
+        let why = self.reasons.get(&part).map_or_else(|| lack.to_owned(), Reason::to_string);
+        (!self.played.contains(&part)).then(|| format!("--sequence {name} was not played: {why}"))
+    }
+
     /// One line for each kind and reason.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut by_reason = BTreeMap::<(&str, String), Vec<&str>>::new();

@@ -84,6 +84,12 @@ pub(crate) fn run(
     }
 }
 
+/// The sequences of faults that a workload can draw.
+pub fn sequence_names() -> Vec<&'static str> {
+    let own = kafka::Kafka::OWN_SEQUENCES.iter().chain(zookeeper::ZooKeeper::OWN_SEQUENCES);
+    sequences::SEQUENCES.iter().map(|it| it.1).chain(own.map(|it| it.0)).collect()
+}
+
 /// A clause, and what it expects.
 type Requirement = (&'static str, &'static str);
 

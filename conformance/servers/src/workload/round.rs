@@ -56,6 +56,8 @@ pub(super) struct Round<'a> {
     /// Whether real clusters run one at a time.
     pub(super) is_alone: bool,
     pub(super) turns: Option<&'a Turns>,
+    /// If there are any, no other sequence is drawn.
+    pub(super) sequences: &'a [String],
 }
 
 /// What happened.
@@ -244,7 +246,7 @@ async fn drive<W: Workload>(
     if round.turns.is_some() && !round.is_alone {
         end -= workload.time_of_later_faults().min(round.time / 3);
     }
-    schedule::run(&workload, nemesis, &context, rng.fork(), round.turns, (end, round.extension)).await?;
+    schedule::run(&workload, nemesis, &context, rng.fork(), round, end).await?;
 
     nemesis.show("recovery and the last reads");
     workload.await_health(nemesis).await?;

@@ -93,6 +93,7 @@ pub(super) fn run<W: Workload>(
         extension: if extends { LONE_EXTENSION } else { Duration::ZERO },
         is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
+        sequences: &request.options.sequences,
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.
     let count = (in_turn as u64).saturating_mul(if is_simulated { 1 } else { at_once as u64 });
@@ -151,7 +152,10 @@ pub(super) fn run<W: Workload>(
         let why = if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" };
         totals.fault.get_or_insert(Fault::Broken(why.to_owned()));
     }
-    totals.finish()
+    let unplayed = round.sequences.iter().find_map(|name| totals.left_out.why_unplayed(name));
+    let mut report = totals.finish()?;
+    report.inconclusive = report.inconclusive.or(unplayed);
+    Ok(report)
 }
 
 /// Servers that spin overload the machine themselves, and so excuse each other. Unless the run has failed anyway, the smallest

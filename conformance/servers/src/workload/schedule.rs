@@ -9,6 +9,7 @@ use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Paus
 use tokio::time::Instant;
 
 use super::disk::{Held, STALL_MAX};
+use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
@@ -64,11 +65,16 @@ pub(super) async fn run<W: Workload>(
     nemesis: &mut Nemesis<'_, W::Op>,
     context: &Context<W::Op>,
     rng: Rng,
-    turns: Option<&Turns>,
-    (end, extension): (Instant, Duration),
+    Round { turns, extension, sequences, .. }: Round<'_>,
+    end: Instant,
 ) -> Result<(), Stop> {
     let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
-    let possible = possible::<W>(nemesis, statuses);
+    let mut possible = possible::<W>(nemesis, statuses);
+    for (_, name, _) in
+        possible.extract_if(.., |it| !sequences.is_empty() && sequences.iter().all(|name| name != it.1))
+    {
+        statuses.record_sequence(name, Some("not chosen with --sequence".into()));
+    }
     let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
     let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));
     let mut schedule = Schedule { workload, nemesis, statuses, rng, turns };

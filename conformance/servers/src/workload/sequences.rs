@@ -129,7 +129,7 @@ impl<'a> Draws<'a> {
             rng.shuffle(&mut self.left);
             // Few clusters are large enough for it, so it comes early in each of them.
             if self.possible.contains(&Sequence::Minority) {
-                self.left.insert(self.left.len() - 2, Sequence::Minority);
+                self.left.insert(self.left.len().saturating_sub(2), Sequence::Minority);
             }
         }
         let Some(turns) = self.turns else { return self.left.pop() };
@@ -180,6 +180,16 @@ mod tests {
             draws.next(&mut rng);
         }
         assert!(draws.has_drawn_all());
+    }
+
+    #[test]
+    fn each_sequence_can_be_the_only_one() {
+        for &(sequence, .., weight) in SEQUENCES {
+            assert_eq!(
+                Draws::new([(sequence, weight)].into_iter(), None).next(&mut Rng::with_seed(1)),
+                Some(sequence)
+            );
+        }
     }
 
     #[test]
