@@ -21,6 +21,10 @@ use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 
+/// Kafka 4.3.1 loses the credentials that it applies together with the removal of a mechanism's last user. This user is never removed,
+/// and is always applied first, since Java's hash code of the name is 0.
+const FIRST_USER: &str = "f5a5a608";
+
 /// A user, a mechanism, the iterations unless it is a deletion, and the user's result.
 type Change = (&'static str, i8, Option<i32>, ErrorCode);
 
@@ -55,7 +59,7 @@ const CHANGES: [(Stage, &[&[Change]]); 3] = {
 };
 
 fn user(s: &Script, suffix: &str) -> Str {
-    if suffix.is_empty() { Str::default() } else { format!("{}-{suffix}", s.name).as_str().into() }
+    if ["", FIRST_USER].contains(&suffix) { suffix.into() } else { format!("{}-{suffix}", s.name).as_str().into() }
 }
 
 async fn alter(s: &mut Script, changes: &[Change], known: &mut Credentials) -> Step {
@@ -135,6 +139,9 @@ async fn await_credentials(s: &mut Script, known: &Credentials, stage: Stage) ->
 /// Each user's change succeeds or fails by itself. All nodes have the result, also one that was down.
 pub(super) async fn scram_credentials(s: &mut Script) -> Step {
     let mut known = Credentials::new();
+    for mechanism in [SHA_256, SHA_512] {
+        alter(s, &[(FIRST_USER, mechanism, Some(4096), ErrorCode::NONE)], &mut known).await?;
+    }
     for (stage, requests) in CHANGES {
         s.await_stage(stage).await?;
         await_credentials(s, &known, stage).await?;
