@@ -124,7 +124,7 @@ pub enum Action {
     Release,
     /// From here on every replica is in sync, and no node acts on an outdated view.
     Recovered,
-    /// Holds the flushes of a node's files, until the fault's end.
+    /// Holds the flushes of a node's files, or delays its calls on them, until the fault's end.
     Stall,
     /// Fails writes or flushes of a node's files. It may have exited or stopped serving by the fault's end.
     #[serde(rename = "disk-error")]

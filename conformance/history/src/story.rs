@@ -176,7 +176,7 @@ impl Lanes<'_> {
             Action::Start => (Mark::Restart, "starts"),
             Action::Wipe => (Mark::Restart, "starts with an empty disk"),
             Action::Pause => (Mark::Timeout, "is paused"),
-            Action::Stall => (Mark::Timeout, "cannot flush"),
+            Action::Stall => (Mark::Timeout, "waits for its disk"),
             Action::DiskError => (Mark::Timeout, "gets disk errors"),
             Action::Resume => (Mark::Plain, "resumes"),
             Action::Cut => (Mark::Expire, "cannot reach"),

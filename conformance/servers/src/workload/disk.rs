@@ -112,6 +112,13 @@ impl<P: Protocol> Disk<P> {
         Some(self.record(Action::Stall, stall, |count| format!("flushes that were held: {count}")))
     }
 
+    /// Delays random calls on its files.
+    pub(super) fn slow_down(&self, seed: u64) -> Option<RecordedStall> {
+        let stall = Stall::delaying(&self.processes, STALL_MAX, seed);
+        let stall = stall.map_err(|error| self.leave_out("slow disks", &error)).ok()?;
+        Some(self.record(Action::Stall, stall, |count| format!("calls on files that were delayed: {count}")))
+    }
+
     /// Fails the calls on the files in its directory that are `chosen`. The node may then exit or stop serving, so it must be killed.
     pub(super) fn fail(
         &self,

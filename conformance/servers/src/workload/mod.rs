@@ -28,6 +28,7 @@ mod schedule;
 mod scripts;
 mod sequences;
 mod servers;
+mod slow_disk;
 mod status;
 mod throttle;
 mod zookeeper;
@@ -211,6 +212,9 @@ trait Workload: Sized {
     /// A rule under which its leaders do not hear what `FOLLOWER_NODE` has, while it stays a member of the cluster.
     const UNHEARD_FOLLOWER: &str;
 
+    /// Whether a node may be killed at any step of catching up. ZooKeeper 3.9.5 may not start again.
+    const SURVIVES_KILL_WHILE_JOINING: bool = false;
+
     /// Settings that are passed on only under their own names, and if the launch file has this capability.
     const SETTINGS_THAT_NEED: &[(&str, Capability)] = &[];
 
@@ -297,6 +301,9 @@ trait Workload: Sized {
 
     /// Called before a sequence of faults. Starts a limited amount of work that they are to interrupt.
     fn begin_faults(&self) {}
+
+    /// For this long, the clients make the nodes create and remove more files than usual.
+    fn churn_files(&self, _: Duration) {}
 
     /// Called after the last fault. The clients stop causing trouble of their own.
     fn end_faults(&self) {}

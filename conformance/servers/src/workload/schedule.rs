@@ -13,7 +13,7 @@ use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
-    Workload, disk_errors, early_end,
+    Workload, disk_errors, early_end, slow_disk,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -86,7 +86,11 @@ pub(super) async fn run<W: Workload>(
             // These record themselves, once they have got to their end.
             if !matches!(
                 sequence,
-                Sequence::CleanRestart | Sequence::StalledDisk | Sequence::DiskErrors | Sequence::Own(_)
+                Sequence::CleanRestart
+                    | Sequence::StalledDisk
+                    | Sequence::SlowDisk
+                    | Sequence::DiskErrors
+                    | Sequence::Own(_)
             ) {
                 statuses.record_sequence(name, None);
             }
@@ -141,7 +145,7 @@ fn possible<W: Workload>(
     for &(sequence, name, nodes, needs, weight) in SEQUENCES {
         let needs_proxies = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
         let lack = match sequence {
-            Sequence::StalledDisk => nemesis.disk(nemesis.all()[0]).err(),
+            Sequence::StalledDisk | Sequence::SlowDisk => nemesis.disk(nemesis.all()[0]).err(),
             Sequence::DiskErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
             _ => None,
         };
@@ -543,6 +547,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::StalledDisk => self.stall_disks(&role, leader, follower).await?,
+            Sequence::SlowDisk => {
+                self.await_health().await?;
+                let node = self.any(&[leader, follower]);
+                if self.nemesis.can(Links) && self.rng.bool() {
+                    self.nemesis.isolate(&[node])?;
+                    self.await_failover(if node == leader { &role } else { "" }, node).await?;
+                }
+                let completed = slow_disk::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                self.statuses.record_sequence("slow-disk", completed.err());
+            }
             Sequence::DiskErrors => {
                 self.await_health().await?;
                 let node = self.any(&[leader, follower]);

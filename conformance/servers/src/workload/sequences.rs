@@ -40,6 +40,8 @@ pub(super) enum Sequence {
     TornWrite,
     /// Nodes cannot flush, while they are killed or their leader changes.
     StalledDisk,
+    /// Random calls on one node's files are delayed.
+    SlowDisk,
     /// Writes or flushes of one node fail.
     DiskErrors,
     /// Random links are cut.
@@ -72,6 +74,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::Outage, "outage", 1, &[Processes], 1),
     (Sequence::TornWrite, "torn-write", 1, &[Processes], 1),
     (Sequence::StalledDisk, "stalled-disk", 1, &[Processes], 3),
+    (Sequence::SlowDisk, "slow-disk", 1, &[Processes], 3),
     (Sequence::DiskErrors, "disk-errors", 1, &[Processes], 3),
     (Sequence::Partition, "partition", 2, &[Links], 2),
     (Sequence::Minority, "minority", 4, &[Links], 1),

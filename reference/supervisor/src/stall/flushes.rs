@@ -1,6 +1,5 @@
 //! Holds each thread that enters a flush.
 
-use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -8,7 +7,7 @@ use nix::libc;
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
-use super::tracer::{Handler, hold, path_of};
+use super::tracer::{Handler, call_of, hold, path_of};
 
 /// The flush that only returns late.
 #[derive(Clone, Copy)]
@@ -30,14 +29,11 @@ impl Flushes {
     }
 
     fn is_flushing(&self, thread: Pid) -> bool {
-        let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
-        let mut words = call.split(" 0x");
-        match words.next().and_then(|number| number.parse().ok()) {
-            Some(libc::SYS_fsync | libc::SYS_fdatasync) => words
-                .next()
-                .and_then(|file| path_of(thread, u64::from_str_radix(file, 16).ok()?))
-                .is_some_and(|path| (self.chosen)(&path)),
-            Some(libc::SYS_syncfs | libc::SYS_msync) => true,
+        match call_of(thread) {
+            Some((libc::SYS_fsync | libc::SYS_fdatasync, file)) => {
+                path_of(thread, file).is_some_and(|path| (self.chosen)(&path))
+            }
+            Some((libc::SYS_syncfs | libc::SYS_msync, _)) => true,
             _ => false,
         }
     }

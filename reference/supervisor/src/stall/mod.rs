@@ -1,8 +1,10 @@
-//! Holds the flushes of a command's processes, as a stalled disk does, or fails them or their writes. Their other threads go on.
+//! Holds the flushes of a command's processes, as a stalled disk does, or delays or fails their calls on files. Their other threads go on.
 //!
 //! A thread of ours traces their system calls, and leaves each thread stopped that enters a flush. The kernel resumes them all when
 //! that thread ends. So nothing is traced outside a stall, and the program needs no change.
 
+#[cfg(target_os = "linux")]
+mod delays;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod errors;
 #[cfg(target_os = "linux")]
@@ -54,6 +56,20 @@ impl Stall {
         #[cfg(not(target_os = "linux"))]
         {
             _ = (tree, time, chosen, first);
+            Err(io::Error::other("it needs Linux"))
+        }
+    }
+
+    /// Delays random calls that open, read, write, flush, truncate, rename or remove files, each for up to 300 ms.
+    ///
+    /// # Errors
+    /// If no thread can be traced.
+    pub fn delaying(tree: &Tree, time: Duration, seed: u64) -> io::Result<Self> {
+        #[cfg(target_os = "linux")]
+        return tracer::spawn(tree, time, delays::Delays::new(seed));
+        #[cfg(not(target_os = "linux"))]
+        {
+            _ = (tree, time, seed);
             Err(io::Error::other("it needs Linux"))
         }
     }

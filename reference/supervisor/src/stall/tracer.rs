@@ -115,6 +115,13 @@ pub(super) fn hold(thread: Pid) -> nix::Result<()> {
     waitid(Id::Pid(thread), OWN | Flag::WSTOPPED).map(drop)
 }
 
+/// The number and the first argument of the call that a thread is stopped in.
+pub(super) fn call_of(thread: Pid) -> Option<(nix::libc::c_long, u64)> {
+    let call = fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+    let mut words = call.split(" 0x");
+    Some((words.next()?.parse().ok()?, u64::from_str_radix(words.next()?, 16).ok()?))
+}
+
 /// What a thread has open under this descriptor.
 pub(super) fn path_of(thread: Pid, descriptor: u64) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()

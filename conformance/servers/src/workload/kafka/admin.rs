@@ -70,7 +70,7 @@ pub(super) async fn run(mut client: Client, follows_controller: bool) {
         Admin { client, topics: VecDeque::new(), deleted: None, retired: BTreeSet::new(), count: 0, node };
     let mut has_failed = false;
     loop {
-        admin.client.pause(400).await;
+        admin.client.pause(if admin.client.shared.is_churning() { 40 } else { 400 }).await;
         let controller = lock(&admin.client.shared.view).controller();
         admin.node = controller.filter(|_| follows_controller && !has_failed).unwrap_or(admin.node);
         admin.count += 1;
@@ -113,9 +113,12 @@ impl Admin {
             && client.version::<FetchRequest>(node, BY_ID).await? == BY_ID;
         let replicas = lock(&client.shared.view).replication_factor();
         // A topic without the setting must not get that of an earlier topic with its name.
-        let config = BTreeMap::from_iter(
+        let mut config = BTreeMap::from_iter(
             client.rng.bool().then(|| (SETTING.to_owned(), (SETTING_FROM + self.count).to_string())),
         );
+        if client.shared.is_churning() && client.shared.support().is_current {
+            config.insert("segment.ms".to_owned(), "1".to_owned());
+        }
         let (name, incarnation) = match self.deleted.take().filter(|_| has_ids) {
             Some(deleted) => (deleted.name, deleted.incarnation + 1),
             None => (format!("{}{TEMPORARY}{}-{}", client.shared.context.prefix, client.name, self.count), 0),

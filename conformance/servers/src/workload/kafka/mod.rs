@@ -115,6 +115,8 @@ struct Shared {
     has_strict_offsets: AtomicBool,
     /// See [`opposite_defaults`].
     has_opposite_defaults: AtomicBool,
+    /// Until then, topics come and go quickly, and each write to a new one rolls its log.
+    churns_until: Mutex<Instant>,
     support: OnceLock<Support>,
     aged: OnceLock<last_settings::Aged>,
     unexpected: Mutex<errors::Unexpected>,
@@ -129,6 +131,10 @@ struct Shared {
 impl Shared {
     fn support(&self) -> Support {
         self.support.get().copied().unwrap_or_default()
+    }
+
+    fn is_churning(&self) -> bool {
+        Instant::now() < *lock(&self.churns_until)
     }
 
     fn is_ending(&self) -> bool {
@@ -318,6 +324,8 @@ impl Workload for Kafka {
 
     const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
 
+    const SURVIVES_KILL_WHILE_JOINING: bool = true;
+
     const SLOW_REPLICATION: &str = "delay 80ms all Fetch response to nodes";
     const STALLED_FOLLOWER: &str = "hold all Fetch response to FOLLOWER_NODE topic!=__cluster_metadata";
     const UNHEARD_FOLLOWER: &str = "hold all Fetch request from FOLLOWER_NODE topic!=__cluster_metadata";
@@ -342,6 +350,7 @@ impl Workload for Kafka {
             adds_topic: AtomicBool::new(false),
             has_strict_offsets: AtomicBool::new(false),
             has_opposite_defaults: AtomicBool::new(false),
+            churns_until: Instant::now().into(),
             support: OnceLock::new(),
             aged: OnceLock::new(),
             unexpected: Mutex::default(),
@@ -449,6 +458,10 @@ impl Workload for Kafka {
 
     fn begin_faults(&self) {
         self.shared.faults.notify_waiters();
+    }
+
+    fn churn_files(&self, time: Duration) {
+        *lock(&self.shared.churns_until) = Instant::now() + time;
     }
 
     fn end_faults(&self) {

@@ -59,7 +59,11 @@ const CHANGES: [(Stage, &[&[Change]]); 3] = {
 };
 
 fn user(s: &Script, suffix: &str) -> Str {
-    if ["", FIRST_USER].contains(&suffix) { suffix.into() } else { format!("{}-{suffix}", s.name).as_str().into() }
+    if ["", FIRST_USER].contains(&suffix) {
+        suffix.into()
+    } else {
+        format!("{}-{suffix}", s.name).as_str().into()
+    }
 }
 
 async fn alter(s: &mut Script, changes: &[Change], known: &mut Credentials) -> Step {
