@@ -12,8 +12,9 @@ use super::{Peers, Played, SERVER, restart, what, widen};
 use crate::workload::disk::{Disk, Held, SLOW_FLUSH, await_flush};
 use crate::workload::{Completed, Nemesis, Stop};
 
-/// A server that has not joined the new leader by then may be waiting for its flush, as it is allowed to.
-const UNTIL_JOIN: Duration = Duration::from_millis(800);
+/// A server that has not joined the new leader by then may be waiting for its flush, as it is allowed to. This must
+/// end before [`Peers::new_round`] gives up.
+const UNTIL_JOIN: Duration = Duration::from_secs(2);
 
 impl Peers {
     /// The new leader sends this snapshot, or else a TRUNC.
