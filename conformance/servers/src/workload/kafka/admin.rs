@@ -17,7 +17,8 @@ use highwater_wire::messages::{
 use highwater_wire::{Str, Uuid};
 
 use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
-use super::producers::{Batch, produce};
+use super::pipelines;
+use super::producers::{Batch, IN_FLIGHT_MAX, produce};
 use super::readers::{Position, fetch};
 use super::scripts::SET;
 use super::topic_settings::alter;
@@ -130,7 +131,17 @@ impl Admin {
         }
         let partition = Partition::new(&topic.name, incarnation, id, 0, Policy::Nothing);
         self.topics.push_back((topic, partition));
+        if self.client.shared.is_churning() {
+            self.write_to_all().await;
+        }
         Ok(())
+    }
+
+    /// The new log may still wait for the disk, while the others do not.
+    async fn write_to_all(&mut self) {
+        let all = Vec::from_iter(self.topics.iter().map(|it| it.1.clone()));
+        let node = all.iter().find_map(|it| it.leader(&self.client)).map_or(self.node, |it| it.0);
+        pipelines::write(&mut self.client, node, &all, 2 * IN_FLIGHT_MAX).await;
     }
 
     async fn delete(&mut self) -> Result<(), Failure> {

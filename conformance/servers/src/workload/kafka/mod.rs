@@ -20,6 +20,7 @@ mod minority;
 mod opposite_defaults;
 mod other_settings;
 mod peers;
+mod pipelines;
 mod power_losses;
 mod producers;
 mod quorum;
@@ -117,6 +118,8 @@ struct Shared {
     has_opposite_defaults: AtomicBool,
     /// Until then, topics come and go quickly, and each write to a new one rolls its log.
     churns_until: Mutex<Instant>,
+    /// Whether [`pipelines`] has reported a violation.
+    has_reordered: AtomicBool,
     support: OnceLock<Support>,
     aged: OnceLock<last_settings::Aged>,
     unexpected: Mutex<errors::Unexpected>,
@@ -351,6 +354,7 @@ impl Workload for Kafka {
             has_strict_offsets: AtomicBool::new(false),
             has_opposite_defaults: AtomicBool::new(false),
             churns_until: Instant::now().into(),
+            has_reordered: AtomicBool::new(false),
             support: OnceLock::new(),
             aged: OnceLock::new(),
             unexpected: Mutex::default(),

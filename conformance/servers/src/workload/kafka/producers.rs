@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::client::{Client, Failure, InFlight, TIMEOUT, check, record};
 use super::topics::{Partition, Policy};
-use super::{Shared, batches, errors};
+use super::{Shared, batches, errors, pipelines};
 use crate::compat::AllVersions;
 use crate::workload::recorder::{Pending, lock};
 
@@ -22,7 +22,7 @@ use crate::workload::recorder::{Pending, lock};
 const BY_NAME: i16 = 12;
 
 /// `max.in.flight.requests.per.connection`.
-const IN_FLIGHT_MAX: usize = 5;
+pub(super) const IN_FLIGHT_MAX: usize = 5;
 
 /// That many batches fill more than one of the smallest segments.
 const TAIL_BATCHES: usize = 30;
@@ -66,7 +66,7 @@ impl Batch {
 }
 
 /// A Produce request that is on its way.
-struct Sent {
+pub(super) struct Sent {
     batches: Vec<(Partition, Pending<Op>)>,
     /// `None` with `acks=0`.
     request: Result<Option<InFlight<ProduceRequest>>, Failure>,
@@ -77,7 +77,7 @@ struct Sent {
 }
 
 /// Sends one request. The batches of a topic must be adjacent.
-async fn send(
+pub(super) async fn send(
     client: &mut Client,
     node: Node,
     batches: &[Batch],
@@ -139,8 +139,13 @@ async fn send(
 }
 
 impl Sent {
+    /// The first failure of a batch.
+    async fn result(self) -> Result<(), Failure> {
+        self.offsets().await.into_iter().try_for_each(|result| result.map(drop))
+    }
+
     /// Records the outcome of each batch.
-    async fn results(self) -> Vec<Result<(), Failure>> {
+    pub(super) async fn offsets(self) -> Vec<Result<Option<i64>, Failure>> {
         let falls_silent = async {
             sleep_until(self.at + SILENCE).await;
             while !lock(&self.shared.view).is_silent(self.node) {
@@ -177,7 +182,7 @@ impl Sent {
                     produce.offset = *offset;
                 }
             });
-            result.map(|offset| _ = partition.range.end.fetch_max(offset.unwrap_or(0), Relaxed))
+            result.inspect(|offset| _ = partition.range.end.fetch_max(offset.unwrap_or(0), Relaxed))
         };
         self.batches.into_iter().map(result).collect()
     }
@@ -185,7 +190,7 @@ impl Sent {
 
 /// Sends one batch with `acks=all`, and waits for the response.
 pub(super) async fn produce(client: &mut Client, node: Node, batch: Batch) -> Result<(), Failure> {
-    send(client, node, &[batch], ALL, 2000).await?.results().await.into_iter().collect()
+    send(client, node, &[batch], ALL, 2000).await?.result().await
 }
 
 /// Writes to all partitions that one node says it leads, in one request, with any `acks`.
@@ -210,21 +215,18 @@ pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Parti
         let acks = client.rng.choice([ALL, ALL, ALL, ALL, 1, 1, 1, 0]).unwrap_or(ALL);
         let timeout_ms = client.rng.choice([100, 300, 300, 1500, 20_000]).unwrap_or_default();
         if !batches.is_empty() {
-            let result = async {
-                send(&mut client, node, &batches, acks, timeout_ms)
-                    .await?
-                    .results()
-                    .await
-                    .into_iter()
-                    .collect::<Result<(), _>>()
-            }
-            .await;
+            let result =
+                async { send(&mut client, node, &batches, acks, timeout_ms).await?.result().await }.await;
             client.report(node, "Produce", &result);
             if acks == ALL
                 && std::mem::replace(&mut was_replicating, result.is_ok())
                 && result == Err(Failure::Code(ErrorCode::REQUEST_TIMED_OUT))
             {
                 write_long_tail(&mut client, node, &partitions).await;
+            } else if result.is_ok() && client.rng.u8(..if client.shared.is_churning() { 2 } else { 16 }) == 0
+            {
+                let busy = Vec::from_iter(led.into_iter().map(|it| it.0).filter(|it| !it.is_idle()));
+                pipelines::write(&mut client, node, &busy, IN_FLIGHT_MAX).await;
             }
         }
     }
@@ -239,7 +241,7 @@ async fn write_long_tail(client: &mut Client, node: Node, partitions: &[Partitio
     for _ in (0..TAIL_BATCHES).filter(|_| !led.is_empty()) {
         let batches: Vec<_> = led.iter().map(|one| Batch::draw(client, one, None)).collect();
         let Ok(sent) = send(client, node, &batches, 1, 100).await else { return };
-        if sent.results().await.iter().any(Result::is_err) {
+        if sent.result().await.is_err() {
             return;
         }
     }
@@ -344,8 +346,7 @@ impl Session {
         }
         let mut first = Ok(());
         for (place, request) in sent {
-            let (result, is_acknowledged) =
-                (request.results().await.into_iter().collect::<Result<(), _>>(), &mut self.window[place].1);
+            let (result, is_acknowledged) = (request.result().await, &mut self.window[place].1);
             if !*is_acknowledged {
                 *is_acknowledged = result.is_ok();
                 self.is_known |= result.is_ok();
