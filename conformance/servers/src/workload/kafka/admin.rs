@@ -14,7 +14,7 @@ use highwater_wire::messages::{
     CreatePartitionsRequest, DeleteTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest, FetchRequest,
     IncrementalAlterConfigsRequest, ProduceRequest, UpdateFeaturesRequest,
 };
-use highwater_wire::{Str, Uuid};
+use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
 use super::pipelines;
@@ -62,13 +62,22 @@ struct Admin {
     count: u32,
     /// The node that last made a change. With ZooKeeper only the controller can.
     node: Node,
+    /// Whether a topic may get `segment.ms=1`. A broker may have a lower bound for it.
+    may_roll_often: bool,
 }
 
 /// A client that `follows_controller` still reaches a controller that has just been cut off.
 pub(super) async fn run(mut client: Client, follows_controller: bool) {
-    let node = client.any_node();
-    let mut admin =
-        Admin { client, topics: VecDeque::new(), deleted: None, retired: BTreeSet::new(), count: 0, node };
+    let (node, may_roll_often) = (client.any_node(), client.shared.support().is_current);
+    let mut admin = Admin {
+        client,
+        topics: VecDeque::new(),
+        deleted: None,
+        retired: BTreeSet::new(),
+        count: 0,
+        node,
+        may_roll_often,
+    };
     let mut has_failed = false;
     loop {
         admin.client.pause(if admin.client.shared.is_churning() { 40 } else { 400 }).await;
@@ -117,7 +126,8 @@ impl Admin {
         let mut config = BTreeMap::from_iter(
             client.rng.bool().then(|| (SETTING.to_owned(), (SETTING_FROM + self.count).to_string())),
         );
-        if client.shared.is_churning() && client.shared.support().is_current {
+        let rolls_often = client.shared.is_churning() && self.may_roll_often;
+        if rolls_often {
             config.insert("segment.ms".to_owned(), "1".to_owned());
         }
         let (name, incarnation) = match self.deleted.take().filter(|_| has_ids) {
@@ -125,7 +135,15 @@ impl Admin {
             None => (format!("{}{TEMPORARY}{}-{}", client.shared.context.prefix, client.name, self.count), 0),
         };
         let topic = NewTopic { name, incarnation, partitions: 1, replicas, config };
-        let id = create_topic(client, node, &topic).await?;
+        let created = create_topic(client, node, &topic).await;
+        if let Err(failure @ Failure::Code(ErrorCode::INVALID_CONFIG | ErrorCode::POLICY_VIOLATION)) =
+            &created
+            && rolls_often
+        {
+            self.may_roll_often = false;
+            client.leave_out("topics with segment.ms=1", failure);
+        }
+        let id = created?;
         if id != Uuid::default() {
             lock(&client.shared.incarnations).entry(topic.name.clone()).or_default().push(id);
         }
