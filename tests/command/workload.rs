@@ -124,7 +124,7 @@ fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
 
 #[test]
 fn misspelt_sequence_is_refused_with_the_names() {
-    prints(2, "conformance --target reference workload --sequence outages", &["'outage'", "pending-shrink"]);
+    prints(2, "conformance --target model workload --sequence outages", &["'outage'", "pending-shrink"]);
 }
 
 #[test]

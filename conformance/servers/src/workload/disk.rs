@@ -40,7 +40,7 @@ pub(super) enum Held {
 pub(super) const PLAYED_ERRORS: &str = "played-disk-errors";
 
 /// Why a sequence with errors has shown nothing.
-const NOTHING_FAILED: &str = "no write or flush of a file under {{dir}} could be made to fail";
+pub(super) const NOTHING_FAILED: &str = "no write or flush of a file under {{dir}} could be made to fail";
 
 impl Held {
     /// Follows "its disk".

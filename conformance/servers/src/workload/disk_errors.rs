@@ -7,11 +7,9 @@ use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
 use highwater_supervisor::DiskError;
 
-use super::disk::is_log;
+use super::disk::{NOTHING_FAILED, is_log};
 use super::schedule::FAILOVER;
-use super::{Nemesis, Stop, Workload};
-
-const NAME: &str = "disk-errors";
+use super::{Completed, Nemesis, Stop, Workload};
 
 /// How long a file of the drawn kind is waited for. Then any will do, for as long again.
 const UNTIL_CALL: Duration = Duration::from_millis(1000);
@@ -26,17 +24,19 @@ pub(super) async fn play<W: Workload>(
     nemesis: &mut Nemesis<'_, W::Op>,
     node: Node,
     rng: &mut Rng,
-) -> Result<(), Stop> {
-    let Ok(disk) = nemesis.failing_disk(node) else { return Ok(()) };
+) -> Result<Completed, Stop> {
+    let disk = match nemesis.failing_disk(node) {
+        Ok(disk) => disk,
+        Err(why) => return Ok(Err(why)),
+    };
     let are_transient = nemesis.has_transient_disk_errors();
     // While only its flushes fail, a node can write behind what it has missed.
     let error = if are_transient && rng.u8(..3) == 0 { DiskError::FailedFlush } else { DiskError::Full };
     let Some(errors) = disk.fail(error, failing_files(rng.u8(..3) > 0, !are_transient)) else {
-        disk.record_errors(NAME);
-        return Ok(());
+        return Ok(Err(NOTHING_FAILED.into()));
     };
     nemesis.wait_for(2 * UNTIL_CALL, async || disk.has_failed()).await?;
-    disk.record_errors(NAME);
+    let completed = if disk.has_failed() { Ok(()) } else { Err(NOTHING_FAILED.into()) };
     nemesis.wait_unless_exited(node, ERRORS, async || false).await?;
     // A later flush would make up for one that has failed.
     if are_transient && error == DiskError::Full {
@@ -44,7 +44,7 @@ pub(super) async fn play<W: Workload>(
         nemesis.wait_unless_exited(node, FAILOVER / 2, async || workload.health().await.is_ok()).await?;
         nemesis.wait_unless_exited(node, AFTERWARDS, async || false).await?;
     }
-    nemesis.kill(&[node])
+    nemesis.kill(&[node]).map(|()| completed)
 }
 
 /// Chooses the first log that is used, or the first other file. If the errors `spread` to all files from then on, one that stops

@@ -12,8 +12,8 @@ use super::disk::{Held, STALL_MAX};
 use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
-    Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses, Stop,
-    Workload, disk_errors, early_end, slow_disk,
+    Completed, Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses,
+    Stop, Workload, disk_errors, early_end, slow_disk,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -24,6 +24,7 @@ pub(super) const STALLED: Duration = Duration::from_secs(8);
 
 /// How long a sequence waits for a message that its rule matches.
 pub(super) const MATCH: Duration = Duration::from_secs(5);
+const NO_MATCH: &str = "no rule matched a message";
 
 /// A response that was on its way when its node was lost has arrived by then.
 const IN_FLIGHT: Duration = Duration::from_millis(300);
@@ -83,17 +84,6 @@ pub(super) async fn run<W: Workload>(
         if let Some(sequence) = draws.next(&mut schedule.rng) {
             let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
             schedule.nemesis.show(&format!("{name}, at most {} s of faults left", left.as_secs()));
-            // These record themselves, once they have got to their end.
-            if !matches!(
-                sequence,
-                Sequence::CleanRestart
-                    | Sequence::StalledDisk
-                    | Sequence::SlowDisk
-                    | Sequence::DiskErrors
-                    | Sequence::Own(_)
-            ) {
-                statuses.record_sequence(name, None);
-            }
             if sequence != Sequence::Messages
                 && schedule.nemesis.has_proxies()
                 && size > 1
@@ -105,7 +95,13 @@ pub(super) async fn run<W: Workload>(
             if sequence != Sequence::LostDisk {
                 workload.begin_faults();
             }
-            schedule.play(sequence).await?;
+            let played = schedule.play(sequence).await;
+            match &played {
+                Ok(completed) => statuses.record_sequence(name, completed.clone().err()),
+                Err(Stop::Violated(..)) => statuses.record_sequence(name, None),
+                Err(_) => {}
+            }
+            played.map(drop)?;
         }
         schedule.nemesis.repair()?;
         schedule.nemesis.release();
@@ -210,6 +206,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
         }
     }
 
+    /// Whether [`Self::remove`] does anything.
+    fn can_remove(&self, ways: &[Capability]) -> Completed {
+        let way = ways.iter().find(|way| self.nemesis.can(**way));
+        way.map(drop).ok_or_else(|| Reason::needs("a cluster whose nodes can be killed"))
+    }
+
     /// Fails if nobody takes over.
     async fn lose_node(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
         self.await_health().await?;
@@ -231,14 +233,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
         self.require_dropped(node, client).await
     }
 
-    async fn need_deposed_controller(&mut self) -> Result<(), Stop> {
+    async fn need_deposed_controller(&mut self) -> Result<Completed, Stop> {
         self.await_health().await?;
         let (workload, count) = (self.workload, self.nemesis.voters());
         let controller = || workload.leaders().get(MAIN_ROLE).copied();
-        let Some(deposed) = controller() else { return Ok(()) };
+        let Some(deposed) = controller() else { return Ok(Err("the controller is not a broker".into())) };
         self.nemesis.isolate(&[deposed])?;
         workload.write_metadata(deposed).await;
-        let Some(successor) = self.await_failover(MAIN_ROLE, deposed).await? else { return Ok(()) };
+        let Some(successor) = self.await_failover(MAIN_ROLE, deposed).await? else {
+            return Ok(Err("no other controller was elected in time".into()));
+        };
         let mut lost = self.nemesis.all()[..count].to_vec();
         lost.retain(|node| *node != deposed);
         lost.sort_by_key(|node| *node != successor);
@@ -250,7 +254,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             None => Ok(()),
         };
         self.nemesis.require(FAILS_OVER, "a bare quorum to elect a controller", is_elected).await?;
-        self.wait(800).await
+        self.wait(800).await.map(Ok)
     }
 
     async fn isolate_minority(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
@@ -316,7 +320,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     }
 
     /// No node is killed while it synchronises, since ZooKeeper 3.9.5 may not start again then.
-    async fn stall_disks(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+    async fn stall_disks(&mut self, role: &str, leader: Node, follower: Node) -> Result<Completed, Stop> {
         self.await_health().await?;
         let (workload, all) = (self.workload, self.nemesis.all());
         let current = || workload.leaders().get(role).copied().unwrap_or(leader);
@@ -340,8 +344,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
             self.nemesis.sleep(time).await?;
         }
         let has_held = stalls.into_iter().any(|stall| stall.held() > 0);
-        self.statuses.record_sequence("stalled-disk", (!has_held).then(|| "no flush was held".into()));
-        if is_outage { Ok(()) } else { self.await_health().await }
+        if !is_outage {
+            self.await_health().await?;
+        }
+        Ok(if has_held { Ok(()) } else { Err("no flush was held".into()) })
+    }
+
+    /// Clients read what a node's own files have, before another fault has it synchronise again.
+    async fn recover(&mut self) -> Result<(), Stop> {
+        self.nemesis.repair()?;
+        self.await_health().await
     }
 
     /// Replaces the rules for messages.
@@ -362,14 +374,19 @@ impl<W: Workload> Schedule<'_, '_, W> {
         Ok(is_stalled)
     }
 
-    async fn disturb_messages(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
+    async fn disturb_messages(
+        &mut self,
+        role: &str,
+        leader: Node,
+        follower: Node,
+    ) -> Result<Completed, Stop> {
         let rules: Vec<_> =
             W::MESSAGE_FAULTS.iter().filter(|(_, cause)| self.workload.sends(*cause)).collect();
         let rule = match self.turns {
             Some(turns) => turns.next_rule(&rules),
             None => self.rng.choice(rules),
         };
-        let Some(&(rule, cause)) = rule else { return Ok(()) };
+        let Some(&(rule, cause)) = rule else { return Ok(Err(NO_MATCH.into())) };
         self.set_rule(rule, leader, follower)?;
         match cause {
             Cause::Always | Cause::Transactions => {}
@@ -380,13 +397,13 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.nemesis.repair()?;
             }
         }
-        let Some(ends) = self.nemesis.await_match(MATCH).await else { return Ok(()) };
+        let Some(ends) = self.nemesis.await_match(MATCH).await else { return Ok(Err(NO_MATCH.into())) };
         match self.rng.u8(..3) {
             0 => {
                 let end = self.any(&ends);
                 self.remove(&[end], &[Processes])?;
                 self.nemesis.repair()?;
-                self.wait(2000).await
+                self.wait(2000).await?;
             }
             // What was held arrives after its epoch has ended.
             1 => {
@@ -396,13 +413,14 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.remove(&[leader], ANY)?;
                 self.await_failover(role, leader).await?;
                 self.nemesis.repair()?;
-                self.wait(1000).await
+                self.wait(1000).await?;
             }
-            _ => self.nemesis.sleep(Duration::from_millis(self.rng.u64(1000..3500))).await,
+            _ => self.nemesis.sleep(Duration::from_millis(self.rng.u64(1000..3500))).await?,
         }
+        Ok(Ok(()))
     }
 
-    async fn play(&mut self, sequence: Sequence) -> Result<(), Stop> {
+    async fn play(&mut self, sequence: Sequence) -> Result<Completed, Stop> {
         let all = self.nemesis.all();
         let mut leaders = self.workload.leaders();
         let main = leaders.remove_entry(MAIN_ROLE).filter(|_| leaders.is_empty() || self.rng.u8(..3) == 0);
@@ -410,6 +428,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             main.or_else(|| self.rng.choice(leaders)).unwrap_or_else(|| (String::new(), self.any(&all)));
         let followers = self.nemesis.others(leader);
         let follower = self.any(&followers);
+        let mut completed = Ok(());
         match sequence {
             Sequence::QuickRestart => {
                 let node = self.any(&all);
@@ -422,6 +441,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::Failover => {
+                completed = self.can_remove(&[Processes, Pauses]);
                 self.remove(&[leader], &[Processes, Pauses, Pauses])?;
                 self.await_failover(&role, leader).await?;
                 self.wait(1000).await?;
@@ -460,6 +480,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::RepeatedFailover => {
+                completed = self.can_remove(ANY);
                 let mut leader = leader;
                 for _ in 0..self.rng.u8(2..=3) {
                     self.remove(&[leader], ANY)?;
@@ -470,6 +491,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
             }
             Sequence::LaggingFollower => {
+                completed = self.can_remove(ANY);
                 self.remove(&[follower], ANY)?;
                 // After the longer time, it needs a snapshot.
                 let at_most_ms = if self.rng.u8(..4) == 0 { 9000 } else { 4000 };
@@ -487,6 +509,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.await_failover(&role, leader).await?;
             }
             Sequence::SilentFollower => {
+                completed = self.can_remove(&[Processes]);
                 self.remove(&[follower], &[Links, Links, Processes])?;
                 self.nemesis.sleep(Duration::from_millis(self.rng.u64(200..900))).await?;
                 self.remove(&[leader], &[Processes])?;
@@ -524,7 +547,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             Sequence::TornWrite => {
                 self.await_health().await?;
                 let nodes = if self.rng.bool() { all } else { vec![leader] };
-                self.nemesis.kill_while_writing(&nodes, &mut self.rng)?;
+                completed = self.nemesis.kill_while_writing(&nodes, &mut self.rng)?;
             }
             Sequence::Partition => {
                 match self.rng.u8(..3) {
@@ -546,7 +569,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.await_failover(&role, leader).await?;
                 }
             }
-            Sequence::StalledDisk => self.stall_disks(&role, leader, follower).await?,
+            Sequence::StalledDisk => completed = self.stall_disks(&role, leader, follower).await?,
             Sequence::SlowDisk => {
                 self.await_health().await?;
                 let node = self.any(&[leader, follower]);
@@ -554,25 +577,24 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.nemesis.isolate(&[node])?;
                     self.await_failover(if node == leader { &role } else { "" }, node).await?;
                 }
-                let completed = slow_disk::play(self.workload, self.nemesis, node, &mut self.rng).await?;
-                self.statuses.record_sequence("slow-disk", completed.err());
+                completed = slow_disk::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                self.recover().await?;
             }
             Sequence::DiskErrors => {
                 self.await_health().await?;
                 let node = self.any(&[leader, follower]);
-                disk_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
-                // Clients read what its own files have, before another fault has it synchronise again.
-                self.nemesis.repair()?;
-                self.await_health().await?;
+                completed = disk_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                self.recover().await?;
             }
-            Sequence::NeededController => self.need_deposed_controller().await?,
+            Sequence::NeededController => completed = self.need_deposed_controller().await?,
             Sequence::Minority => self.isolate_minority(&role, leader).await?,
             // A clean shutdown waits for the quorum.
             Sequence::CleanRestart => {
                 self.await_health().await?;
-                let has_exited = self.nemesis.stop(leader).await?;
-                let reason = format!("n{leader} did not exit on its stop signal, and was killed");
-                self.statuses.record_sequence("clean-restart", (!has_exited).then_some(reason.into()));
+                if !self.nemesis.stop(leader).await? {
+                    completed =
+                        Err(format!("n{leader} did not exit on its stop signal, and was killed").into());
+                }
                 self.wait(1000).await?;
             }
             // The node's promises are gone with its disk, so nothing else may fail until it has caught up.
@@ -586,15 +608,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
                     self.nemesis
                         .until("a node with an empty disk to catch up", async || workload.health().await)
                         .await?;
+                } else {
+                    completed = Err("the cluster did not stay healthy".into());
                 }
             }
-            Sequence::Messages => self.disturb_messages(&role, leader, follower).await?,
+            Sequence::Messages => completed = self.disturb_messages(&role, leader, follower).await?,
             Sequence::UnheardFollower => self.silence_follower(&role, leader, follower).await?,
             Sequence::Own(name) => {
-                let completed = self.workload.play_own_sequence(name, self.nemesis, &mut self.rng).await?;
-                self.statuses.record_sequence(name, completed.err());
+                completed = self.workload.play_own_sequence(name, self.nemesis, &mut self.rng).await?;
             }
         }
-        Ok(())
+        Ok(completed)
     }
 }

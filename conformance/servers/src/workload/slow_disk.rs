@@ -7,7 +7,7 @@ use highwater_conformance_history::operation::Node;
 
 use super::{Completed, Nemesis, Stop, Workload};
 
-/// Also ends any cut, so that the node may have to truncate or to take a snapshot.
+/// Also ends any cut, so that the node may have to truncate or to take a snapshot. May leave the node down.
 pub(super) async fn play<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
@@ -23,9 +23,5 @@ pub(super) async fn play<W: Workload>(
         nemesis.kill(&[node])?;
     }
     let has_delayed = stall.is_some_and(|stall| stall.held() > 0);
-    // Clients read what it has, before another fault has it synchronise again.
-    nemesis.repair()?;
-    nemesis.release();
-    workload.await_health(nemesis).await?;
     Ok(if has_delayed { Ok(()) } else { Err("no call on a file was delayed".into()) })
 }

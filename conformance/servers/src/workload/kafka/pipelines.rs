@@ -41,7 +41,7 @@ pub(super) async fn write(client: &mut Client, node: Node, partitions: &[Partiti
                 && !client.shared.has_reordered.swap(true, Relaxed)
             {
                 let found = format!(
-                    "n{node} stored a batch of {} at offset {earlier} of {name}, and one that was pipelined behind it at {offset}",
+                    "n{node} stored a batch from the client {} at offset {earlier} of {name}, and one that was pipelined behind it at {offset}",
                     client.name
                 );
                 client.shared.context.statuses.violate(KEEPS_ORDER, found);

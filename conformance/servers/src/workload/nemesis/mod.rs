@@ -19,7 +19,7 @@ use super::files::{Files, compaction, torn};
 use super::own_rule::OwnRule;
 use super::servers::Servers;
 use super::throttle::Throttle;
-use super::{Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
+use super::{Completed, Context, KEEPS_RUNNING, RECOVERS, Requirement, Stop};
 use crate::faults::Injection;
 use crate::nodes::{Exit, Logs, Nodes, tells_of_taken_port};
 
@@ -185,11 +185,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     }
 
     /// Kills nodes that serve, and leaves a [torn write](torn) in each of their logs.
-    pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
+    pub(super) fn kill_while_writing(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<Completed, Stop> {
         let count = self.kill_during(nodes, "end in a torn write", |files| torn::tear(files, rng))?;
         let why = "no log under {{dir}} ends in an entry in Kafka's or ZooKeeper's format";
-        self.context.statuses.record_sequence("torn-write", (count == 0).then(|| why.into()));
-        Ok(())
+        Ok(if count > 0 { Ok(()) } else { Err(why.into()) })
     }
 
     /// Kills nodes, and leaves an [interrupted compaction](compaction) in each of their logs that has been cleaned.
