@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::index::{GroupOperations, Index, Register, Seen, ok};
 use crate::kafka::reads::Observed;
-use crate::kafka::{Commit, Membership, words};
+use crate::kafka::{Commit, Membership, Op, words};
 use crate::operation::{NEVER, Node, Time};
 
 /// A node cannot be deposed, catch up and become the coordinator again within this time.
@@ -17,7 +17,11 @@ pub(super) const SECOND: Time = 1_000_000;
 /// client committed at the same node at once. By position, each with that commit.
 fn confirmed(group: &GroupOperations<'_>) -> FxHashMap<usize, usize> {
     let mut commits: FxHashMap<&str, Vec<&Seen<'_, Commit>>> = FxHashMap::default();
-    group.commits.iter().for_each(|commit| commits.entry(&commit.client).or_default().push(commit));
+    let writes = group.registers.values().flat_map(|register| &register.writes);
+    for commit in writes.filter(|write| !matches!(write.line.op, Op::OffsetDelete(_))) {
+        commits.entry(&commit.client).or_default().push(commit);
+    }
+    commits.values_mut().for_each(|own| own.sort_by_key(|commit| (commit.start, commit.at)));
     let confirm = |read: Seen<'_, Commit>| {
         let own = commits.get(read.client.as_str())?;
         let next = own.get(own.partition_point(|commit| commit.start < read.ended()))?;

@@ -127,7 +127,8 @@ pub(super) fn commit_is_refused_only_for_a_cause(observed: &Observed<'_>) -> Che
     let mut by_producer = FxHashMap::default();
     for inits in index.inits.values() {
         let has_arrived = |init: &&Seen<'_, _>| {
-            init.outcome != Outcome::Unknown || init.has_error("CONCURRENT_TRANSACTIONS")
+            init.outcome != Outcome::Unknown
+                || ["CONCURRENT_TRANSACTIONS", "NOT_COORDINATOR"].iter().any(|error| init.has_error(error))
         };
         let inits = &inits[..inits.iter().take_while(has_arrived).count()];
         if inits.windows(2).all(|pair| pair[0].ended() <= pair[1].start) {

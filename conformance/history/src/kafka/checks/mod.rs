@@ -1,6 +1,7 @@
 //! The checks of a Kafka history, by clause.
 
 mod commits;
+mod compaction;
 mod consumer_groups;
 mod errors;
 mod fencing;
@@ -30,7 +31,7 @@ const OF_PARTITIONS: Table<fn(&Log<'_>) -> Checked> = table![
     "clients/producer/1" => producers::records_are_stored_once,
     "isr/safety/3" => records::no_record_is_skipped,
     "isr/safety/3" => records::acknowledged_batches_are_in_the_log,
-    "clients/records/3" => records::compaction_keeps_the_latest_records,
+    "clients/records/3" => compaction::compaction_keeps_the_latest_records,
     "clients/records/2" => records::fetches_are_in_order,
     "clients/records/2" => producers::batches_are_whole,
     "clients/records/2" => producers::later_batches_get_higher_offsets,
@@ -86,7 +87,6 @@ const OF_CLASSIC_GROUPS: Table<OfGroup> = table![
     "clients/group/4" => groups::only_members_can_commit,
     "clients/group/4" => groups::replaced_static_members_cannot_commit,
     "clients/group/4" => members::unknown_generations_cannot_commit,
-    "clients/group/4" => members::members_that_left_cannot_commit,
     "clients/group/5" => groups::generations_never_decrease,
     "clients/group/7" => members::older_generations_are_told_to_rejoin,
     "clients/group/7" => members::heartbeats_keep_a_member,
@@ -94,6 +94,7 @@ const OF_CLASSIC_GROUPS: Table<OfGroup> = table![
 ];
 
 const OF_GROUPS: Table<OfGroup> = table![
+    "clients/group/4" => members::members_that_left_cannot_commit,
     "clients/group/1" => commits::latest_commit_is_returned,
     "groups/safety/2" => consumer_groups::no_partition_is_forgotten,
 ];

@@ -197,7 +197,9 @@ pub(super) fn lookups_find_the_first_record_on_all_nodes(log: &Log<'_>) -> Check
 
 fn lookups_by_time(log: &Log<'_>, excuses_kafka: bool) -> Checked {
     let records = with_largest_timestamps(log);
-    for lookup in log.binding(&log.operations.lookups).filter(|one| one.op.timestamp >= 0) {
+    // With `read_committed`, an open transaction may hide the record.
+    let stable = log.binding(&log.operations.stable_lookups).filter(|one| one.op.offset.is_some());
+    for lookup in log.binding(&log.operations.lookups).chain(stable).filter(|one| one.op.timestamp >= 0) {
         let (time, deleted) = (lookup.op.timestamp, log.deleted_by(lookup.ended()));
         if let Some(entry) =
             lookup.op.offset.and_then(|offset| log.entry(offset)).filter(|entry| entry.read.is_some())

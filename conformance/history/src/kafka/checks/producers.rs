@@ -15,9 +15,13 @@ const BATCHES_KNOWN: usize = 5;
 
 pub(super) fn records_are_stored_once(log: &Log<'_>) -> Checked {
     let mut copies: FxHashMap<Content<'_>, (usize, &Entry<'_>)> = FxHashMap::default();
-    // A replica that never had a deleted batch cannot recognise its retry.
-    for entry in log.between(log.deleted_by(Time::MAX), i64::MAX) {
+    for entry in &log.entries {
         let (count, first) = copies.entry(content(entry.record)).or_insert((0, entry));
+        let stored_by = entry.acknowledged.map(|one| one.ended()).or(entry.read.map(|one| one.ended()));
+        // A replica that never had a deleted batch cannot recognise its retry.
+        if *count > 0 && first.offset < log.deleted_by(stored_by.unwrap_or(Time::MAX)) {
+            (*count, *first) = (0, entry);
+        }
         *count += 1;
         let Some(sent) = log.sent.get(&content(entry.record)).filter(|sent| *count > sent.len()) else {
             continue;

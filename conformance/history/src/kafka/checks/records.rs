@@ -86,7 +86,7 @@ pub(super) fn only_sent_records_are_read(log: &Log<'_>) -> Checked {
 }
 
 /// A record that must still be in the log, and that a fetch passed over.
-fn skipped<'a>(log: &'a Log<'a>) -> Option<(Seen<'a, Fetch>, &'a Entry<'a>)> {
+pub(super) fn skipped<'a>(log: &'a Log<'a>) -> Option<(Seen<'a, Fetch>, &'a Entry<'a>)> {
     // Reads of a compacted log pass over many obsolete records.
     let staying: Vec<&Entry<'_>> = log.entries.iter().filter(|entry| !entry.is_obsolete).collect();
     let plain: Vec<&Entry<'_>> =
@@ -105,19 +105,6 @@ pub(super) fn no_record_is_skipped(log: &Log<'_>) -> Checked {
         [entry.witness(), fetch] at offset,
         "that a committed record is never lost",
         "{} skipped {record} at offset {offset} of {log}",
-        fetch.place()
-    );
-    Ok(())
-}
-
-pub(super) fn compaction_keeps_the_latest_records(log: &Log<'_>) -> Checked {
-    let Some((fetch, entry)) = skipped(log).filter(|_| log.settings.is_compacted) else { return Ok(()) };
-    let Entry { offset, record, .. } = *entry;
-    ensure!(
-        false,
-        [entry.witness(), entry.transaction.map(Transaction::witnesses), fetch] at offset,
-        "that compaction keeps the latest record of each key, and a tombstone for delete.retention.ms",
-        "{} skipped {record} at offset {offset} of {log}, the latest record of its key",
         fetch.place()
     );
     Ok(())

@@ -13,6 +13,7 @@ pub(super) const NAMES: &[(&str, &str)] = &[
 
 #[rustfmt::skip]
 pub(super) const ANOMALIES: &[(&str, &str)] = &[
+    ("members_that_left_cannot_commit", "OWNS; 2 n1 ok sync-group member=b generation=2; 3 n1 ok leave-group member=b; 4 n1 ok offset-commit member=b generation=2 offset=5"),
     ("partition_is_revoked_before_it_moves", "OWNS; 2 n1 MOVES; 3 n1 KEEPS"),
     ("partition_is_revoked_before_it_moves", "1 n1 ok sync-group member=a generation=1 assignment=['t-0']; 2 n2 MOVES; 3 n2 COMMITS"),
     ("former_owners_cannot_commit", "OWNS; 2 n1 ok BEAT epoch=1 new_epoch=2; 3 n1 MOVES; 4 n1 COMMITS"),

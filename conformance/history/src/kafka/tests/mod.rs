@@ -110,6 +110,7 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("records_are_stored_once", "1 n1 unknown produce [a] FIRST; 2 n2 ok produce [a] FIRST offset=1; 3 n2 ok fetch [a@0 a@1] offset=0"),
         ("no_record_is_skipped", "1 n1 ok produce [a b] offset=0; 2 n2 ok fetch [b@1] offset=0"),
         ("acknowledged_batches_are_in_the_log", "1 n1 ok produce [a]; 2 n2 ok produce [b] offset=0; 3 n2 ok fetch [b@0] offset=0"),
+        ("compaction_keeps_the_latest_records", "COMPACTED; 1 n1 ok produce [k=a j=b] offset=0; 2 n1 ok fetch [j=b@1] offset=0 high_watermark=2; 3 n1 ok produce [k=c] offset=2"),
         ("compaction_keeps_the_latest_records", "COMPACTED; 1 n1 ok produce [k=a k= j=b] offset=0; 2 n1 ok fetch [j=b@2] offset=0 high_watermark=3"),
         ("coordinators_translate_log_errors", "1 n1 failed:NOT_ENOUGH_REPLICAS offset-commit offset=1"),
         ("coordinators_translate_log_errors", "1 n1 unknown:NOT_ENOUGH_REPLICAS_AFTER_APPEND offset-commit offset=1"),
@@ -148,6 +149,8 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9 b+5 c+9] offset=0; 2 n1 ok list-offsets timestamp=6 offset=2"),
         ("lookups_find_the_first_record", "1 n1 ok produce [a+9] offset=0; 2 n1 ok list-offsets timestamp=6"),
         ("lookups_find_the_first_record", "LEADS; 1 n1 kill; 2 n1 start; 3 n1 ok produce [a+9] offset=0; 4 n1 ok list-offsets timestamp=6"),
+        ("lookups_find_the_first_record", "1 n1 ok produce [a+9 b+5 c+9] offset=0; 2 n1 ok list-offsets-committed timestamp=6 offset=2"),
+        ("records_are_stored_once", "1 n1 ok produce [a] FIRST offset=0; 2 n1 ok produce [a] FIRST offset=1; 3 n1 ok delete-records offset=2"),
         ("largest_timestamp_is_found", "1 n1 ok produce [a+9 b+5] offset=0; 2 n1 recovered; 3 n1 ok list-offsets timestamp=-3 offset=1"),
         ("leader_epochs_follow_the_log", "1 n1 ok produce [a b] offset=0; 2 n1 ok fetch [a@0/2 b@1/1] offset=0"),
         (
@@ -245,6 +248,9 @@ fn what_kafka_permits_is_no_anomaly() {
         ("acks=1 may be lost", "1 n1 ok produce [a] acks=1 offset=0; 2 n2 ok produce [b] offset=0"),
         ("a plain producer may send a value twice", "1 n1 unknown produce [a]; 2 n1 ok produce [a] offset=1; 3 n1 ok fetch [a@0 a@1] offset=0"),
         ("an unclean election loses records", "UNCLEAN; 1 n1 ok produce [a] offset=0; 2 n2 ok produce [b] offset=0"),
+        ("compaction during a fetch", "COMPACTED; 1 n1 ok produce [k=a j=b] offset=0; 2-4 n1 ok fetch [j=b@1] offset=0 high_watermark=2; 3-5 n1 ok produce [k=c] offset=2"),
+        ("compaction for a record that nobody read", "COMPACTED; 1 n1 ok produce [k=a j=b] offset=0; 2 n1 unknown produce [k=c]; 3 n1 ok fetch [j=b@1] offset=0 high_watermark=3; 4 n1 ok produce [k=d] offset=3"),
+        ("the retry of a deleted batch", "1 n1 ok produce [a] FIRST offset=0; 2 n1 ok delete-records offset=1; 3 n2 ok produce [a] FIRST offset=1"),
         ("compaction", "COMPACTED; 1 n1 ok produce [k=a k=b] offset=0; 2 n1 ok fetch [k=b@1] offset=0 high_watermark=2"),
         (
             "the later record was never read",

@@ -12,6 +12,8 @@ pub(super) const NAMES: &[(&str, &str)] = &[
 
 #[rustfmt::skip]
 pub(super) const ANOMALIES: &[(&str, &str)] = &[
+    ("pending_offsets_are_awaited", "1 n1 ok txn-offset-commit generation=-1 offset=5; 2 n1 ok commit-txn; 3 n2 ok offset-fetch; 4 n2 ok txn-offset-commit transaction=y generation=-1 offset=6"),
+    ("commit_is_refused_only_for_a_cause", "0 n2 unknown:NOT_COORDINATOR init-transactions; 0 n1 ok init-transactions OLD timeout=1000; WROTE; 3 n1 failed:INVALID_TXN_STATE commit-txn; 4 n1 ok init-transactions NEW"),
     ("decision_is_final", "WROTE; 3 n1 ok commit-txn; 4 n1 ok abort-txn"),
     ("only_committed_records_are_read", "WROTE; 3 n1 ok abort-txn; 4 n1 ok fetch-committed [a@0 b@1] offset=0"),
     ("only_committed_records_are_read", "WROTE; 3 n1 ok fetch-committed [a@0 b@1] offset=0; 4 n1 ok commit-txn"),
