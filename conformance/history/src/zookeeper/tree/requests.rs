@@ -50,8 +50,12 @@ impl Replay<'_, '_> {
     /// Compares an outcome with the ACL of an existing znode.
     fn permit(&mut self, path: PathId, permission: char, is_allowed: bool) {
         let znode = &self.znodes[path];
-        // ZooKeeper's leader may validate a write against the ACL before a `setACL` that is in flight.
-        let is_settled = !self.is_condition || znode.certain(AVERSION) == Some(0);
+        // ZooKeeper's leader may validate a write against the ACL before a `setACL` that is in flight. A later leader has applied it.
+        let since =
+            znode.existing.as_ref().and_then(|it| self.index.entries[it.certain(ACL)?.by as usize].zxid);
+        let is_settled = !self.is_condition
+            || znode.certain(AVERSION) == Some(0)
+            || since.is_some_and(|zxid| epoch(zxid) < epoch(self.zxid));
         let Some(acl) = znode.certain(ACL).filter(|_| is_settled) else { return };
         let (acl, identities) = (self.index.texts[acl as usize], self.index.identities(self.at));
         if allows(acl, identities, permission) == Some(!is_allowed) {
@@ -69,6 +73,9 @@ impl Replay<'_, '_> {
             (Code::NoNode, Op::Create(_)) => self.see_absent(parent),
             (Code::NoNode, _) => self.see_absent(path),
             (Code::NodeExists, _) if part.is_named => self.see(path, &NOTHING),
+            (Code::NodeExists, Op::Create(_)) if !self.may_be_taken(part, parent) => {
+                self.contradicts(Mismatch::Sequence, parent, CZXID, "has used its next sequence number");
+            }
             (Code::BadVersion, op) => {
                 self.see(path, &NOTHING);
                 let field = if matches!(op, Op::SetAcl(_)) { AVERSION } else { VERSION };
@@ -79,7 +86,13 @@ impl Replay<'_, '_> {
             (Code::NotEmpty, _) => {
                 self.see(path, &NOTHING);
                 // ZooKeeper's leader still counts the ephemeral children of a session whose close is in flight.
-                if self.znodes[path].certain(CHILDREN) == Some(0) && !info.has_expiring_children {
+                let znode = &self.znodes[path];
+                let had_none = !info.has_expiring_children
+                    || znode
+                        .existing
+                        .as_ref()
+                        .is_some_and(|it| znode.certain(CREATIONS) == Some(it.persistent_children));
+                if znode.certain(CHILDREN) == Some(0) && had_none {
                     self.contradicts(Mismatch::Validation, path, CHILDREN, "has children");
                 }
             }
@@ -102,6 +115,14 @@ impl Replay<'_, '_> {
             }
             _ => {}
         }
+    }
+
+    /// Whether the name of a sequential znode may exist. A client must then have chosen it, perhaps before the history.
+    fn may_be_taken(&self, part: &Part<'_>, parent: PathId) -> bool {
+        let creates = || self.index.parts.iter().filter(|it| matches!(it.op, Op::Create(_)));
+        let is_earlier = |at: usize| self.index.entries[at].transaction.is_some_and(|zxid| zxid < self.zxid);
+        !creates().any(|it| it.path == parent && it.status == Status::Done && is_earlier(it.at))
+            || creates().any(|it| !it.call.sequential && it.call.path.starts_with(&part.call.path))
     }
 
     fn fire(&mut self, path: PathId, event: EventType) {
@@ -158,6 +179,9 @@ impl Replay<'_, '_> {
             return;
         }
         self.count_child(parent, 1);
+        if let Some(existing) = &mut self.znodes[parent].existing {
+            existing.persistent_children += i64::from(part.expiry(0) == NEVER);
+        }
         if !part.is_named {
             self.znodes[parent].listed = None;
             return;

@@ -126,6 +126,8 @@ pub(super) struct Existing {
     pub(super) owner: Option<(usize, usize)>,
     /// From when the servers may delete it.
     pub(super) expiry: Time,
+    /// How many of the children that it has ever had are known to be persistent.
+    pub(super) persistent_children: i64,
 }
 
 impl Existing {
