@@ -73,3 +73,13 @@ fn only_chosen_sequences_are_drawn_and_each_must_be_played() {
     contains(&printed, &["--sequence minority was not played", "not chosen with --sequence"]);
     assert!(history.matches("end in a torn write").count() > 2 && !history.contains(r#""pause""#));
 }
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_ensemble_needs_its_deposed_leader() {
+    let (_, history) = run(0, "zookeeper", "--nodes 3 --workload-time 1s --sequence needed-controller");
+    let faults = history.lines().filter_map(|line| {
+        ["cut", "kill", "heal"].into_iter().find(|it| line.contains(&format!("\"{it}\"")))
+    });
+    assert_eq!(Vec::from_iter(faults.take(3)), ["cut", "kill", "heal"]);
+}

@@ -123,6 +123,17 @@ fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_sequence_that_injects_no_fault_is_not_played() {
+    let file = scratch("home").join("mine.toml");
+    let settings = COORDINATION.replace("power_loss", "#").replace("transient_disk_errors", "#");
+    fs::write(&file, format!("nodes = 1\nfaults = []\n{settings}")).expect("a launch file");
+    let flags = "--threads 1 --workload-time 1s --sequence failover";
+    let line = format!("conformance --target launch:{} workload {flags}", utf8(&file));
+    prints(3, &line, &["--sequence failover was not played", "can be killed"]);
+}
+
+#[test]
 fn misspelt_sequence_is_refused_with_the_names() {
     prints(2, "conformance --target model workload --sequence outages", &["'outage'", "pending-shrink"]);
 }

@@ -200,6 +200,9 @@ trait Workload: Sized {
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
     const MESSAGE_FAULTS: &[(&str, schedule::Cause)];
 
+    /// The key in [`Self::leaders`] of the node that the voters elect.
+    const QUORUM_ROLE: &str = schedule::MAIN_ROLE;
+
     /// The names that [`Self::play_own_sequence`] takes, each with its weight.
     const OWN_SEQUENCES: &[(&str, usize)] = &[];
 

@@ -1,5 +1,6 @@
 //! Plays sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -39,12 +40,31 @@ const ANY: &[Capability] = &[Processes, Pauses, Links];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
     Always,
-    /// The leader is lost.
+    /// The leader of a partition is not the controller.
+    RemoteController,
+    /// The quorum's leader is lost.
     Failover,
     /// A follower leaves and returns.
     Rejoin,
     /// Clients run transactions.
     Transactions,
+}
+
+impl Cause {
+    /// The roles and their nodes at which a rule must aim to match anything. Empty if any will do.
+    fn suited_leaders(
+        self,
+        mut leaders: BTreeMap<String, Node>,
+        quorum_role: &str,
+    ) -> BTreeMap<String, Node> {
+        let elected = leaders.get(quorum_role).copied();
+        leaders.retain(|role, node| match self {
+            Self::Failover => role == quorum_role,
+            Self::RemoteController => Some(*node) != elected,
+            Self::Always | Self::Rejoin | Self::Transactions => false,
+        });
+        leaders
+    }
 }
 
 /// Puts these nodes into one of a workload's rules for messages.
@@ -236,12 +256,14 @@ impl<W: Workload> Schedule<'_, '_, W> {
     async fn need_deposed_controller(&mut self) -> Result<Completed, Stop> {
         self.await_health().await?;
         let (workload, count) = (self.workload, self.nemesis.voters());
-        let controller = || workload.leaders().get(MAIN_ROLE).copied();
-        let Some(deposed) = controller() else { return Ok(Err("the controller is not a broker".into())) };
+        let controller = || workload.leaders().get(W::QUORUM_ROLE).copied();
+        let Some(deposed) = controller() else {
+            return Ok(Err("no node is known to lead the quorum".into()));
+        };
         self.nemesis.isolate(&[deposed])?;
         workload.write_metadata(deposed).await;
-        let Some(successor) = self.await_failover(MAIN_ROLE, deposed).await? else {
-            return Ok(Err("no other controller was elected in time".into()));
+        let Some(successor) = self.await_failover(W::QUORUM_ROLE, deposed).await? else {
+            return Ok(Err("no other leader was elected in time".into()));
         };
         let mut lost = self.nemesis.all()[..count].to_vec();
         lost.retain(|node| *node != deposed);
@@ -249,11 +271,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
         lost.truncate((count - 1) / 2);
         self.nemesis.kill(&lost)?;
         self.nemesis.heal()?;
-        let is_elected = async || match controller().filter(|node| lost.contains(node)) {
-            Some(node) => Err(format!("the last one that they name is n{node}")),
-            None => Ok(()),
+        let is_elected = async || match controller() {
+            Some(node) if lost.contains(&node) => Err(format!("the last one that they name is n{node}")),
+            Some(_) => Ok(()),
+            None => Err("they name none".to_owned()),
         };
-        self.nemesis.require(FAILS_OVER, "a bare quorum to elect a controller", is_elected).await?;
+        self.nemesis.require(FAILS_OVER, "a bare quorum to elect a leader", is_elected).await?;
         self.wait(800).await.map(Ok)
     }
 
@@ -387,12 +410,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
             None => self.rng.choice(rules),
         };
         let Some(&(rule, cause)) = rule else { return Ok(Err(NO_MATCH.into())) };
+        let suited = self.rng.choice(cause.suited_leaders(self.workload.leaders(), W::QUORUM_ROLE));
+        let (role, leader) = suited.as_ref().map_or((role, leader), |(role, node)| (role.as_str(), *node));
+        let follower = if follower == leader { self.any(&self.nemesis.others(leader)) } else { follower };
         self.set_rule(rule, leader, follower)?;
         match cause {
-            Cause::Always | Cause::Transactions => {}
-            Cause::Failover => self.remove(&[leader], ANY)?,
-            Cause::Rejoin => {
-                self.remove(&[follower], ANY)?;
+            Cause::Always | Cause::RemoteController | Cause::Transactions => {}
+            Cause::Failover if self.nemesis.voters() >= 3 => self.remove(&[leader], ANY)?,
+            // Two voters elect a leader only once both are back.
+            Cause::Failover | Cause::Rejoin => {
+                self.remove(&[if cause == Cause::Failover { leader } else { follower }], ANY)?;
                 self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..3000))).await?;
                 self.nemesis.repair()?;
             }

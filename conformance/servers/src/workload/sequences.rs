@@ -20,7 +20,7 @@ pub(super) enum Sequence {
     LostNode,
     /// The leader is cut off, and its clients are not.
     DeposedLeader,
-    /// The controller is cut off, and returns with its uncommitted records when no quorum is left without it.
+    /// The quorum's leader is cut off, and returns with its uncommitted records when no quorum is left without it.
     NeededController,
     /// The leader dies with writes that it has not replicated.
     UnreplicatedTail,

@@ -308,8 +308,8 @@ impl Workload for Kafka {
             Cause::Always,
         ),
         // A broker acts on old metadata, or is fenced while it works.
-        ("hold all Fetch response to LEADER_NODE topic=__cluster_metadata", Cause::Always),
-        ("hold all BrokerHeartbeat request from LEADER_NODE", Cause::Always),
+        ("hold all Fetch response to LEADER_NODE topic=__cluster_metadata", Cause::RemoteController),
+        ("hold all BrokerHeartbeat request from LEADER_NODE", Cause::RemoteController),
         ("hold all AlterPartition request", Cause::Rejoin),
         ("hold all AlterPartition response", Cause::Rejoin),
         ("drop next 2 AlterPartition request", Cause::Rejoin),
@@ -320,8 +320,8 @@ impl Workload for Kafka {
         ("drop next 3 WriteTxnMarkers request", Cause::Transactions),
         ("drop next 3 WriteTxnMarkers response", Cause::Transactions),
         ("hold all AddPartitionsToTxn response", Cause::Transactions),
-        ("hold next 2 Vote response", Cause::Failover),
-        ("copy next 4 Vote request", Cause::Failover),
+        ("hold next 2 Vote response pre-vote=no", Cause::Failover),
+        ("copy next 4 Vote request pre-vote=no", Cause::Failover),
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
@@ -389,6 +389,8 @@ impl Workload for Kafka {
         if let Some(messages) = nemesis.messages().filter(|_| support.eligible_leaders) {
             messages.expect_eligible_leaders();
         }
+        // The faults on the coordinators' topics pass over one that the view lacks.
+        view::refresh(&kafka.shared).await;
         kafka.spawn_clients();
         epochs::start(&mut kafka);
         reassignments::start(&mut kafka).await;

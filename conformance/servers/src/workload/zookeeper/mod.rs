@@ -121,6 +121,7 @@ impl Workload for ZooKeeper {
 
     const CLUSTERS_PER_CORE: usize = 4;
     const SIMULATED_CLUSTERS: u32 = 1;
+    const QUORUM_ROLE: &str = "the ensemble";
 
     const MESSAGE_FAULTS: &[(&str, Cause)] = &[
         // A follower serves old data, or the leader commits with a bare quorum.
@@ -276,7 +277,7 @@ impl Workload for ZooKeeper {
 
     fn leaders(&self) -> BTreeMap<String, Node> {
         let latest = lock(&self.leaders).iter().max_by_key(|(_, zxid)| **zxid).map(|(node, _)| *node);
-        latest.map(|node| ("the ensemble".to_owned(), node)).into_iter().collect()
+        latest.map(|node| (Self::QUORUM_ROLE.to_owned(), node)).into_iter().collect()
     }
 
     async fn health(&self) -> Result<(), String> {
