@@ -7,7 +7,7 @@ use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
 use tokio::time::sleep;
 
-use super::requests::{on, sync, with_stat};
+use super::requests::{on, ping, sync, with_stat};
 use super::session::{Reply, Session};
 use super::snapshots::NEW_SNAPSHOTS;
 use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
@@ -138,7 +138,17 @@ impl ZooKeeper {
             nemesis.record_release();
         }
         for node in nemesis.others(leader).into_iter().rev() {
-            let read = async || self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
+            let read = async || {
+                let read = self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
+                if read.is_err() {
+                    // The session's expiry would be a write, and could bring that server up to date.
+                    self.session.call_on(leader, vec![ping()]).await?;
+                    if self.is_ahead_of_followers() {
+                        self.session.call_on(leader, vec![self.requests.blind_write()]).await?;
+                    }
+                }
+                read
+            };
             nemesis.until(&format!("n{node} to serve the last writes"), read).await?;
         }
         Ok(Ok(()))

@@ -226,10 +226,11 @@ impl Peers {
         Ok(())
     }
 
-    /// Whether the server, which leads with this vote, sends a snapshot to a learner at `last`. If not, it must send the `later` zxids.
+    /// Whether the server, which leads with this vote, sends a snapshot to a learner at `last`. If not, it must send the batches
+    /// that end at the `later` zxids.
     pub(super) async fn gets_snapshot(&mut self, own: Vote, last: i64, later: &[i64]) -> Played<bool> {
         let mut link = self.join(self.asker, own.epoch.min(last >> 32), last).await?;
-        let mut lacking = later.to_vec();
+        let mut lacking = Vec::from_iter(later.iter().flat_map(|&end| end - BATCH + 1..=end));
         loop {
             match link.receive().await? {
                 Some((packet::SNAP, ..)) => return Ok(true),

@@ -5,7 +5,7 @@ use highwater_conformance_history::operation::Node;
 use highwater_jute::OpCode;
 use highwater_jute::quorum::packet;
 
-use super::wire::{LOOKING, Link, QUIET};
+use super::wire::{Answers, LOOKING, Link, QUIET};
 use super::{LATER_ANSWER, LEADER, Peers, Played, same};
 
 const SESSION_TIMEOUT_MS: i32 = 30_000;
@@ -62,7 +62,7 @@ impl Peers {
             link.send(packet::ACK, second, None).await?;
             others.push((peer, link));
         }
-        if decisive.follow(QUIET).await? >= Some(second) {
+        if decisive.follow(QUIET, Answers::Pings).await? >= Some(second) {
             return Ok(true);
         }
         // This shows that nothing else has held the commit back.
@@ -71,10 +71,10 @@ impl Peers {
     }
 
     /// The leader must step down, however many connections these learners answer pings on.
-    pub(super) async fn only_answer_pings(&mut self, links: &mut [(Node, Link)]) -> Played {
+    pub(super) async fn stay_connected(&mut self, links: &mut [(Node, Link)], answers: Answers) -> Played {
         for (_, link) in links {
             // It may have closed any of them.
-            drop(link.follow(LATER_ANSWER).await);
+            drop(link.follow(LATER_ANSWER, answers).await);
         }
         same("its state", self.ask().await?.state, LOOKING)
     }

@@ -211,6 +211,7 @@ impl Peers {
         for (_, link) in &mut others {
             link.begin_serving(epoch).await?;
         }
+        self.current = epoch..=epoch;
         Ok(Learners { decisive, others })
     }
 

@@ -15,7 +15,7 @@ use super::{ACCEPTS, LEADER, Peers, Played, SERVER, what, widen};
 use crate::workload::disk::{Disk, Early, Held, SLOW_FLUSH, any_file, during_stall};
 use crate::workload::{Completed, Nemesis, Requirement, Stop};
 
-const STORES_HISTORY: Requirement = (
+pub(super) const STORES_HISTORY: Requirement = (
     "zab/sync/8",
     "that a learner acknowledges NEWLEADER only once its history and the epoch are on its disk",
 );

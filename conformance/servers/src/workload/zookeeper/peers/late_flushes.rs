@@ -7,6 +7,7 @@ use highwater_jute::quorum::packet;
 use tokio::time::{sleep, timeout};
 
 use super::broadcasts::{BATCH, Broadcast, KEEPS_UP, Start, established};
+use super::flushes::STORES_HISTORY;
 use super::kills::LOGS_FIRST;
 use super::{Peers, Played, SERVER, restart, what, widen};
 use crate::workload::disk::{Disk, Held, SLOW_FLUSH, await_flush};
@@ -35,11 +36,13 @@ impl Peers {
         nemesis.sleep(SLOW_FLUSH).await?;
         restart(nemesis)?;
         let last = self.zxid_after_kill(nemesis).await?;
-        if last < kept {
+        let keeps_truncated =
+            completed.is_ok() && snapshot.is_none() && (kept + 1..=kept + BATCH).contains(&last);
+        if last < kept || keeps_truncated {
             let found = format!(
                 "n{SERVER}, whose peers the suite plays, took a {how} to {kept:#x} during a flush, and returned from a kill with {last:#x}"
             );
-            return Err(Stop::Violated(LOGS_FIRST, found));
+            return Err(Stop::Violated(if keeps_truncated { STORES_HISTORY } else { LOGS_FIRST }, found));
         }
         Ok(completed)
     }

@@ -31,7 +31,7 @@ use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
 use crate::workload::disk::PLAYED_ERRORS;
 use crate::workload::{Completed, Reason, Requirement};
-use wire::{LOOKING, PATIENCE, QUIET, Vote, greeting};
+use wire::{Answers, LOOKING, PATIENCE, QUIET, Vote, greeting};
 
 /// The server that is tested. With the lowest id, it keeps the election connections that its peers open.
 const SERVER: Node = 1;
@@ -146,7 +146,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     if let Err(error) = highwater_net::TcpListener::bind(host, *port, 8) {
         return Ok(Err(format!("the suite cannot listen for n{LEADER}: {error}").into()));
     }
-    if !nemesis.wait_for(CONTACT, async || peers.new_round().await.is_ok()).await? {
+    if !nemesis.wait_for(CONTACT, async || peers.ask().await.is_ok()).await? {
         return Ok(Err("the server that is left did not answer the suite's votes".into()));
     }
     let record =
@@ -180,6 +180,11 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     record("played-observer", needs(peers.observer, "an observer"));
     record("played-reconnections", needs(peers.repeater(), "four voters"));
     record("played-commits", committed);
+    restart(nemesis)?;
+    peers.connections.clear();
+    nemesis
+        .require(KEEPS_EPOCHS, &what("keep the epoch that it led"), async || peers.new_round().await)
+        .await?;
     nemesis.require(LEADS, &what("be elected"), async || peers.elect_as_followers().await).await?;
     let is_looking = async || {
         sleep(QUIET).await;
@@ -246,7 +251,8 @@ async fn follow(
         return Err(Stop::Violated(COMMITS, found));
     }
     drop(learners.decisive);
-    let steps_down = async || peers.only_answer_pings(&mut learners.others).await;
+    // Otherwise the server would drop them for a late ACK, whether or not it needs a quorum.
+    let steps_down = async || peers.stay_connected(&mut learners.others, Answers::PingsAndProposals).await;
     nemesis.require(STEPS_DOWN, &what("step down"), steps_down).await?;
     ignore_proposal(peers, nemesis, client_address).await?;
     Ok(is_early.map(drop).map_err(|why| format!("it may have outlasted `syncLimit`: {why}").into()))
@@ -266,7 +272,9 @@ async fn ignore_proposal(
     };
     let mut links = nemesis.require(ESTABLISHES, &what("wait for a quorum"), propose).await?;
     nemesis
-        .require(DROPS_LATE, &what("give them up"), async || peers.only_answer_pings(&mut links).await)
+        .require(DROPS_LATE, &what("give them up"), async || {
+            peers.stay_connected(&mut links, Answers::Pings).await
+        })
         .await
 }
 

@@ -99,6 +99,13 @@ pub(super) fn tree(bytes: usize) -> Vec<u8> {
 /// A connection between a leader and a learner.
 pub(super) struct Link(BufReader<TcpStream>);
 
+/// What a played learner responds to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answers {
+    Pings,
+    PingsAndProposals,
+}
+
 impl Link {
     pub(super) fn new(stream: TcpStream) -> Self {
         // Otherwise packets that are sent apart may arrive together.
@@ -174,12 +181,15 @@ impl Link {
         self.send(packet::ACK, epoch << 32, None).await
     }
 
-    /// Answers pings for this long. Returns the last zxid that was committed meanwhile.
-    pub(super) async fn follow(&mut self, time: Duration) -> Result<Option<i64>, String> {
+    /// Answers the leader for this long. Returns the last zxid that was committed meanwhile.
+    pub(super) async fn follow(&mut self, time: Duration, answers: Answers) -> Result<Option<i64>, String> {
         let (end, mut committed) = (Instant::now() + time, None);
         while Instant::now() < end && timeout_at(end, self.0.fill_buf()).await.is_ok() {
             match self.receive().await?.ok_or("the leader ended a connection")? {
                 (packet::PING, zxid, _) => self.send(packet::PING, zxid, Some(Vec::new())).await?,
+                (packet::PROPOSAL, zxid, _) if answers == Answers::PingsAndProposals => {
+                    self.send(packet::ACK, zxid, None).await?
+                }
                 (packet::COMMIT, zxid, _) => committed = Some(zxid),
                 _ => {}
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_jute::connect::{ConnectRequest, xid};
 use highwater_jute::request::CreateRequest;
-use highwater_jute::{CreateMode, Record, Request};
+use highwater_jute::{CreateMode, Record, Request, Response};
 use tokio::time::Instant;
 
 use super::client::{OK, Script, creation, exists, new_session, reading, set};
@@ -87,7 +87,9 @@ pub(super) async fn eager_requests(s: &mut Script) -> Step {
         let node = s.server(is_leader).await;
         let mut old = s.open(node).await?;
         let mut client = s.connect_with(node, old.resumption(), &[exists("/"), exists("/")]).await?;
-        client.skip_responses().await?;
+        for _ in 0..2 {
+            same("the error of a read behind a handshake", client.next_response().await?.err(), None)?;
+        }
         same(
             "whether an idle connection is closed for its successor",
             old.ends_within(Duration::from_secs(10)).await,
@@ -106,7 +108,8 @@ pub(super) async fn last_responses(s: &mut Script) -> Step {
     const READS: usize = 24;
     s.attempt.await_stage(Stage::Rejoined).await?;
     let (mut other, path) = (s.begin().await?, s.path("large"));
-    let large = CreateRequest { data: Some(vec![1; 300_000]), ..creation(&path, CreateMode::Ephemeral) };
+    let data = Some(vec![1; 300_000]);
+    let large = CreateRequest { data: data.clone(), ..creation(&path, CreateMode::Ephemeral) };
     let mut client = s.open(Some(other.node())).await?;
     client.ok("a large znode", Request::Create(large)).await?;
     let reads = vec![Request::GetData(reading(&path)); READS];
@@ -114,6 +117,10 @@ pub(super) async fn last_responses(s: &mut Script) -> Step {
     for requests in [reads.clone(), reads.clone(), vec![exists("/")], vec![exists("/")]] {
         client.post(requests).await?;
         sleep_ms(100).await;
+    }
+    for _ in 0..2 * READS {
+        let is_intact = matches!(client.next_response().await?, Ok(Response::GetData(it)) if it.data == data);
+        same("whether a slow reader's data is intact", is_intact, true)?;
     }
     client.skip_responses().await?;
     // A later ping could make the closed socket drop what it has not sent.
