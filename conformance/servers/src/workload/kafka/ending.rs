@@ -77,6 +77,10 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     for node in ending.nemesis.all() {
         ending.let_lead(node).await?;
     }
+    // The nodes that have lost indexes now follow.
+    if ending.nemesis.can_corrupt().is_ok() && ending.kafka.shared.support().is_current {
+        ending.read_from_followers().await?;
+    }
     ending.report_turns();
     if ending.client.shared.context.is_shared {
         return ending.clean_up().await;
@@ -428,7 +432,7 @@ fn is_temporary(partition: &Partition) -> Result<(), String> {
 }
 
 /// Reads a node's replica, from the leader's log start offset to the leader's end offset.
-async fn read_all(
+pub(super) async fn read_all(
     client: &mut Client,
     node: Node,
     partition: &Partition,

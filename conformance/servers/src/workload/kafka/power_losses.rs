@@ -9,6 +9,7 @@ use highwater_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::client::{Client, Failure, TIMEOUT, at_any_node};
+use super::ending::read_all;
 use super::lookups::range;
 use super::producers::{Batch, produce};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
@@ -137,7 +138,10 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
             (_, end) if end < acknowledged => {
                 Err(format!("it has {end} of {acknowledged} acknowledged records"))
             }
-            _ => Ok(()),
+            _ => {
+                let (node, epoch) = partition.known_leader(&client).map_err(|failure| failure.to_string())?;
+                read_all(&mut client, node, &partition, epoch).await.map_err(|failure| failure.to_string())
+            }
         }
     };
     nemesis.require(SURVIVES, &format!("{partition} after a power loss of all nodes"), end).await?;

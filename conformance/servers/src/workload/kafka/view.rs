@@ -252,7 +252,7 @@ impl View {
                 let PartitionView { leader, replicas, isr, .. } = partition;
                 match leader {
                     None => return Err(format!("n{node} knows no leader of {name}-{index}")),
-                    _ if isr.len() < replicas.len() => {
+                    _ if replicas.iter().any(|replica| !isr.contains(replica)) => {
                         return Err(format!(
                             "n{node} has the ISR {isr:?} for {name}-{index}, whose replicas are {replicas:?}"
                         ));

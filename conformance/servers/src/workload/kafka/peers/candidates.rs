@@ -27,6 +27,8 @@ const RESTARTS_RESIGNED: Requirement =
 const KNOWS_ITSELF: Requirement =
     ("kraft/epoch/3", "that a voter rejects a request for another id or directory");
 pub(super) const STORES_EPOCH: Requirement = ("kraft/epoch/7", "that an epoch outlasts a restart");
+pub(super) const ASKS_FIRST: Requirement =
+    ("kraft/prevote/1", "that a voter begins an epoch only with the pre-votes of a majority");
 const PROTECTS_LEADER: Requirement =
     ("kraft/prevote/2", "that a voter rejects pre-votes only while it leads, or fetches from a leader");
 const COMPARES_FOR_PRE_VOTE: Requirement =
@@ -91,7 +93,8 @@ impl Peers<'_, '_> {
     pub(super) async fn play_candidates(&mut self, committed: i64) -> Result<(), Halt> {
         let (epoch, [first, second]) =
             (self.cluster.epoch, [0, 1].map(|place| self.cluster.followers[place]));
-        if self.client.shared.context.has_crashes {
+        let context = &self.client.shared.context;
+        if context.has_crashes || context.is_alone {
             self.restart()?;
             let reply = self.ask(self.cluster.fetch(first, epoch, (epoch, committed))).await?;
             self.require(
@@ -286,7 +289,9 @@ impl Voter<'_, '_, '_> {
     ) -> Result<(), Halt> {
         let reply = self.peers.ask(request).await?;
         if reply.epoch.is_some_and(|found| (self.epoch + 1..self.epoch + STRIDE).contains(&found)) {
-            return Err(Halt::LeftOut("a voter began an epoch without a majority".to_owned()));
+            let found =
+                format!("began an epoch while all other voters were dead, and responded with {reply}");
+            return self.peers.require(ASKS_FIRST, false, &found);
         }
         let leader = self.leader.map(|it| it.id);
         let expected =

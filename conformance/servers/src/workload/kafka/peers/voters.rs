@@ -9,7 +9,7 @@ use highwater_wire::messages::fetch::response::PartitionData as Fetched;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::candidates::{ADOPTS_EPOCH, ONE_VOTE, PROMISES_NOTHING, STORES_EPOCH, STORES_VOTE};
+use super::candidates::{ADOPTS_EPOCH, ASKS_FIRST, ONE_VOTE, PROMISES_NOTHING, STORES_EPOCH, STORES_VOTE};
 use super::followers::{COMMITS, PARKS, observer};
 use super::listeners::{Body, Request};
 use super::messages::{LogEnd, Replica, Reply};
@@ -17,8 +17,6 @@ use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET, require};
 use super::{FAR, Halt};
 use crate::workload::{Nemesis, Requirement};
 
-const ASKS_FIRST: Requirement =
-    ("kraft/prevote/1", "that a voter begins an epoch only with the pre-votes of a majority");
 const COUNTS_OWN_EPOCH: Requirement = ("kraft/vote/4", "that a candidate counts only the votes of its epoch");
 const NEEDS_MAJORITY: Requirement =
     ("kraft/vote/5", "that a candidate leads once a majority has voted for it, and no sooner");
@@ -178,6 +176,11 @@ impl Others {
     /// As in Figure 8 of the Raft paper, all voters get the tail of an earlier epoch first.
     async fn acknowledge(&mut self) -> Attempt {
         let (tail, end) = self.elect().await?;
+        // It may have resigned by itself, but not in every attempt.
+        let reply = self.ask(self.cluster.fetch(self.all()[0], self.epoch + 1, end)).await?;
+        if (reply.code, reply.epoch) != (ErrorCode::UNKNOWN_LEADER_EPOCH.0, Some(self.epoch)) {
+            return Err(Miss::Late(format!("it responded to a fetch in a later epoch with {reply}")));
+        }
         self.fetch_each(&self.all(), tail).await?;
         sleep(QUIET).await;
         let found = self.fetch_as(observer(0), end).await?.high_watermark;

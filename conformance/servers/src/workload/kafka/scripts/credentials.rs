@@ -187,7 +187,12 @@ pub(super) async fn disabled_acls(s: &mut Script) -> Step {
         permission_type,
     };
     let (code, _) = s.ask("no authorizer", query.clone(), DISABLED).await?;
-    needs(code.is_error(), "brokers without an authorizer")?;
+    // That response alone may be the wrong one. No ACL has this name, so nothing is deleted.
+    if !code.is_error() {
+        let (code, _) =
+            s.ask("no authorizer", DeleteAclsRequest { filters: vec![filter.clone()] }, DISABLED).await?;
+        needs(code == DISABLED, "brokers without an authorizer")?;
+    }
     for version in 1..=3 {
         s.version = Some(version);
         same("the ACLs", s.gets("no authorizer", query.clone(), DISABLED).await?.resources, Vec::new())?;

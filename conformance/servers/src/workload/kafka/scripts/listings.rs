@@ -278,6 +278,11 @@ pub(super) async fn api_versions(s: &mut Script) -> Step {
             s.gets(&format!("the software {text:?}"), request, code).await?;
         }
     }
+    // A broker that named no finalized feature would be spared all checks that need one.
+    if newest.supported_features.iter().any(|it| it.name == "metadata.version") {
+        let is_finalized = newest.finalized_features.iter().any(|it| it.name == "metadata.version");
+        same("whether metadata.version is finalized", is_finalized, true)?;
+    }
     for it in &newest.finalized_features {
         let range = newest.supported_features.iter().find(|range| range.name == it.name);
         let is_supported = range
