@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::script::{LONG_MS, Script};
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::own_rule::OwnRule;
-use crate::workload::scripts::{End, Roles, Stage, Step, same, sleep_ms, sorted};
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// Two such times between fetches are less than any useful `replica.lag.time.max.ms`.
 const INTERVAL_MAX: Duration = Duration::from_millis(600);
@@ -158,12 +158,15 @@ pub(super) async fn uncounted_fetches(s: &mut Script) -> Step {
         ("a broker without a replica", (isolated, -1), 3, (epoch, epoch)),
         ("a log below the high watermark", (lagging, -1), 1, (epoch, earlier)),
     ];
-    for _ in 0..2 {
+    for is_in_isr in [true, false] {
         for (step, sender, offset, epochs) in fetches {
             s.once(spare, s.follower_fetch(sender, offset, epochs), LONG_MS).await?;
             same(&format!("the end after a fetch with {step}"), s.offset(LATEST).await?, 2)?;
         }
-        s.await_isr(&[spare]).await?;
+        // Another broker may learn of this before the leader's metadata has it.
+        if is_in_isr {
+            eventually!(s, "the ISR without a silent follower", s.isr_at(spare).await?, vec![spare]);
+        }
     }
     sleep_ms(200).await;
     same(
