@@ -19,6 +19,7 @@ mod early_end;
 mod files;
 mod kafka;
 mod left_out;
+mod message_rules;
 mod nemesis;
 mod own_rule;
 mod recorder;
@@ -198,7 +199,7 @@ trait Workload: Sized {
     const SIMULATED_CLUSTERS: u32;
 
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
-    const MESSAGE_FAULTS: &[(&str, schedule::Cause)];
+    const MESSAGE_FAULTS: &[(&str, message_rules::Cause)];
 
     /// The key in [`Self::leaders`] of the node that the voters elect.
     const QUORUM_ROLE: &str = schedule::MAIN_ROLE;
@@ -273,7 +274,7 @@ trait Workload: Sized {
     async fn write_metadata(&self, _: Node) {}
 
     /// Whether the nodes send messages for this cause.
-    fn sends(&self, _: schedule::Cause) -> bool {
+    fn sends(&self, _: message_rules::Cause) -> bool {
         true
     }
 

@@ -1,6 +1,5 @@
 //! Plays sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -10,6 +9,7 @@ use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Paus
 use tokio::time::Instant;
 
 use super::disk::{Held, STALL_MAX};
+use super::message_rules::{Cause, rule_for};
 use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
@@ -35,42 +35,6 @@ pub(super) const MAIN_ROLE: &str = "controller";
 
 /// The ways to take a node away.
 const ANY: &[Capability] = &[Processes, Pauses, Links];
-
-/// What makes nodes send a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
-    Always,
-    /// The leader of a partition is not the controller.
-    RemoteController,
-    /// The quorum's leader is lost.
-    Failover,
-    /// A follower leaves and returns.
-    Rejoin,
-    /// Clients run transactions.
-    Transactions,
-}
-
-impl Cause {
-    /// The roles and their nodes at which a rule must aim to match anything. Empty if any will do.
-    fn suited_leaders(
-        self,
-        mut leaders: BTreeMap<String, Node>,
-        quorum_role: &str,
-    ) -> BTreeMap<String, Node> {
-        let elected = leaders.get(quorum_role).copied();
-        leaders.retain(|role, node| match self {
-            Self::Failover => role == quorum_role,
-            Self::RemoteController => Some(*node) != elected,
-            Self::Always | Self::Rejoin | Self::Transactions => false,
-        });
-        leaders
-    }
-}
-
-/// Puts these nodes into one of a workload's rules for messages.
-pub(super) fn rule_for(rule: &str, leader: Node, follower: Node) -> String {
-    rule.replace("LEADER_NODE", &format!("n{leader}")).replace("FOLLOWER_NODE", &format!("n{follower}"))
-}
 
 struct Schedule<'a, 'n, W: Workload> {
     workload: &'a W,
@@ -318,6 +282,10 @@ impl<W: Workload> Schedule<'_, '_, W> {
     /// Fails if a leader keeps waiting for the follower. It may be a new one, which has never heard from it.
     async fn silence_follower(&mut self, role: &str, leader: Node, follower: Node) -> Result<(), Stop> {
         self.await_health().await?;
+        // A quorum's leader never waits for an observer.
+        let voters = &self.nemesis.others(leader)[..self.nemesis.voters() - 1];
+        let follower =
+            if role == W::QUORUM_ROLE && !voters.contains(&follower) { self.any(voters) } else { follower };
         // Its roles move away, so that they can move back.
         if self.nemesis.can(GracefulStop) && self.rng.bool() {
             self.nemesis.stop(leader).await?;
@@ -424,7 +392,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.nemesis.repair()?;
             }
         }
-        let Some(ends) = self.nemesis.await_match(MATCH).await else { return Ok(Err(NO_MATCH.into())) };
+        let mut ends = self.nemesis.await_match(MATCH).await;
+        // A JVM takes longer to return.
+        if ends.is_none() && cause == Cause::Rejoin && self.workload.health().await.is_err() {
+            ends = self.nemesis.await_match(FAILOVER).await;
+        }
+        let Some(ends) = ends else { return Ok(Err(NO_MATCH.into())) };
         match self.rng.u8(..3) {
             0 => {
                 let end = self.any(&ends);

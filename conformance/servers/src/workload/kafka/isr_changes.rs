@@ -12,8 +12,9 @@ use super::commits::{commit, commit_at_coordinator, coordinator, fetch_offsets};
 use super::scripts::GROUPS;
 use super::topics::Partition;
 use super::{EXPIRY_INTERVAL, Kafka};
+use crate::workload::message_rules::rule_for;
 use crate::workload::recorder::lock;
-use crate::workload::schedule::{FAILOVER, MATCH, rule_for};
+use crate::workload::schedule::{FAILOVER, MATCH};
 use crate::workload::{Completed, Nemesis, Stop, Workload};
 
 /// How a leader may fail to learn that the controller has changed its ISR.

@@ -59,8 +59,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use super::message_rules::Cause;
 use super::recorder::lock;
-use super::schedule::{Cause, STALLED};
+use super::schedule::STALLED;
 use super::{Completed, Context, Nemesis, Stop, Workload};
 use client::Client;
 use settings::{

@@ -11,8 +11,9 @@ use tokio::time::{Instant, timeout};
 
 use super::attempt::{Peer, Progress, Roles};
 use super::{Attempt, End, Pending, Scripted, Stage};
+use crate::workload::message_rules::rule_for;
 use crate::workload::recorder::lock;
-use crate::workload::schedule::{MAIN_ROLE, MATCH, rule_for};
+use crate::workload::schedule::{MAIN_ROLE, MATCH};
 use crate::workload::{Nemesis, RECOVERS, Stop};
 
 /// How long scripts may go on after an unplanned election. What they wait for may never come.

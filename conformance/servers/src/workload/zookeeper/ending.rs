@@ -11,8 +11,8 @@ use super::requests::{on, ping, sync, with_stat};
 use super::session::{Reply, Session};
 use super::snapshots::NEW_SNAPSHOTS;
 use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
+use crate::workload::message_rules::rule_for;
 use crate::workload::own_rule::OwnRule;
-use crate::workload::schedule::rule_for;
 use crate::workload::{Completed, Reason, Requirement};
 
 /// How many reads are in flight at once.

@@ -32,8 +32,8 @@ use highwater_conformance_history::zookeeper::{Leader, Op};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
+use super::message_rules::Cause;
 use super::recorder::lock;
-use super::schedule::Cause;
 use super::{Completed, Context, Nemesis, Stop, Workload, early_end};
 use clients::{Client, Role};
 use connection::Report;

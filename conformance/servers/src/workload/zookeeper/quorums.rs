@@ -15,7 +15,8 @@ use super::connection::Report;
 use super::requests::{ping, sync};
 use super::{Nemesis, Stop, Workload, ZooKeeper};
 use crate::workload::FAILS_OVER;
-use crate::workload::schedule::{MATCH, rule_for};
+use crate::workload::message_rules::rule_for;
+use crate::workload::schedule::MATCH;
 
 /// The changes of quorum end at either limit. An ensemble that needs all its servers gets a quarter of each.
 const TIME: Duration = Duration::from_secs(38);

@@ -11,8 +11,9 @@ use super::connection::Report;
 use super::quorums::BRIEFLY;
 use super::requests::ping;
 use super::{Nemesis, Stop, Workload, ZooKeeper};
+use crate::workload::message_rules::rule_for;
 use crate::workload::nemesis::RECOVERY;
-use crate::workload::schedule::{MATCH, rule_for};
+use crate::workload::schedule::MATCH;
 use crate::workload::{Completed, FAILS_OVER, RECOVERS, Reason};
 
 /// A synchronisation that takes longer than a short `syncLimit`, and far less than `initLimit`.
