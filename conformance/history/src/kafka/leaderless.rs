@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::Metadata;
 use super::index::{Index, PartitionOperations, Seen, ok};
+use super::{Metadata, Op};
 use crate::operation::{NEVER, Time};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -40,15 +40,15 @@ fn periods<'a>(partition: &PartitionOperations<'a>) -> Vec<Period<'a>> {
 }
 
 /// Sets each transaction's `leaderless`.
-pub(super) fn mark(index: &mut Index<'_>) {
+pub(super) fn mark<'a>(index: &mut Index<'a>) {
     if index.transactions.all.is_empty() {
         return;
     }
     let (mut found, mut of_offsets) = (BTreeMap::new(), Vec::new());
-    let mut note = |write, (period, seen): &(Range<Time>, _)| {
+    let mut note = |write, (period, seen): &(Range<Time>, Seen<'a, Metadata>)| {
         let Some(one) = index.transactions.of(write).filter(|_| !write.is_failed()) else { return };
         if write.start <= period.end && one.completed_by.is_none_or(|time| time >= period.start) {
-            found.entry(one.number).or_insert(*seen);
+            found.entry((one.number, &seen.op.topic, seen.op.partition)).or_insert(seen.op);
         }
     };
     for ((topic, _), partition) in &index.partitions {
@@ -68,7 +68,18 @@ pub(super) fn mark(index: &mut Index<'_>) {
     for write in index.registers_with_transactions().flat_map(|register| &register.writes) {
         of_offsets.iter().for_each(|period| note(write.line, period));
     }
-    for (number, seen) in found {
-        index.transactions.all[number].leaderless = Some(seen);
+    for ((number, ..), metadata) in found {
+        index.transactions.all[number].leaderless.push(metadata);
+    }
+}
+
+/// Whether the markers in this partition decide what a read returns.
+pub(super) fn decides(partition: &Metadata, read: &Op) -> bool {
+    match read {
+        Op::FetchCommitted(read) => {
+            (&read.fetch.topic, read.fetch.partition) == (&partition.topic, partition.partition)
+        }
+        Op::OffsetFetch(_) => partition.topic == OFFSETS_TOPIC,
+        _ => false,
     }
 }

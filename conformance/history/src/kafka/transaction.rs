@@ -34,14 +34,14 @@ pub(super) struct Transaction<'a> {
     /// When its producer began the next transaction, and when a later one first wrote, which shows this one to be complete.
     pub(super) next_start: Option<Time>,
     pub(super) completed_by: Option<Time>,
-    /// Shows that one of its partitions may have had no leader when it ended.
-    pub(super) leaderless: Option<Seen<'a, Metadata>>,
+    /// One for each of its partitions that may have had no leader when it ended.
+    pub(super) leaderless: Vec<&'a Metadata>,
 }
 
 impl Transaction<'_> {
     /// Whether, on Kafka too, it may have got the marker of another transaction.
     pub(super) fn may_get_other_marker(&self) -> bool {
-        self.late_end.is_some() || self.leaderless.is_some() && self.next_start.is_some()
+        self.late_end.is_some() || !self.leaderless.is_empty() && self.next_start.is_some()
     }
 
     /// Whether consumers must get its records.

@@ -188,17 +188,17 @@ pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
     Findings { anomalies, unverified, warnings, cycles: cycles::find(&observed) }
 }
 
-/// A skipped marker explains only what consumers saw after the producer's next transaction began.
+/// A skipped marker explains only what consumers saw in its partition, after the producer's next transaction began.
 fn skipped_marker<'a>(
     transaction: &Transaction<'a>,
     anomaly: &Anomaly,
     operations: &[Operation<Op>],
 ) -> Option<&'a Metadata> {
-    let (seen, next) = transaction.leaderless.zip(transaction.next_start)?;
-    let mut shown = anomaly.operations.iter().map(|at| &operations[*at]);
-    shown
-        .any(|one| matches!(one.op, Op::FetchCommitted(_) | Op::OffsetFetch(_)) && one.ended() >= next)
-        .then_some(seen.op)
+    let next = transaction.next_start?;
+    let mut shown = anomaly.operations.iter().map(|at| &operations[*at]).filter(|one| one.ended() >= next);
+    shown.find_map(|read| {
+        transaction.leaderless.iter().copied().find(|it| super::leaderless::decides(it, &read.op))
+    })
 }
 
 /// The anomalies that a late EndTxn explains. Every broker has them below transaction version 2, so they must hide no others.

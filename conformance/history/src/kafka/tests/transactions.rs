@@ -101,6 +101,7 @@ fn skipped_marker_is_a_warning_only_where_kafka_skips_it() {
         (format!("5 n1 {none}"), false),
         (format!("5 n1 {none}; 10 n1 ok begin-txn transaction=y NEW"), false),
         (format!("5 n1 {none} partition=1; {next}"), false),
+        (format!("2 n1 ok txn-produce [d] partition=2 offset=0; 5 n1 {none} partition=2; {next}"), false),
         (format!("0 n1 {none}; 1 n1 {back}; {next}"), false),
         (format!("4 n1 ok fetch-committed offset=2 last_stable_offset=3; 5 n1 {none}; {next}"), false),
     ] {
