@@ -188,6 +188,7 @@ pub(super) async fn run(
         writer,
         out: Outgoing::default(),
         sending: None,
+        closing: None,
         answers: &answers,
         clock: &clock,
     };
@@ -304,7 +305,7 @@ async fn read(
                 return End::Because("it ended in the middle of a request".to_owned());
             }
             Ok(0) => return End::Closed,
-            Ok(_) => clock.lock().unwrap_or_else(PoisonError::into_inner).heard(),
+            Ok(_) => clock.lock().unwrap_or_else(PoisonError::into_inner).active(),
             Err(error) => return End::broken("reading", &error),
         }
     }
@@ -352,6 +353,8 @@ struct Writing<'a> {
     writer: WriteHalf<'a>,
     out: Outgoing,
     sending: Option<Sending>,
+    /// Why the first request in the queue ends the connection, once the responses before it are written.
+    closing: Option<End>,
     answers: &'a ResponseQueue,
     clock: &'a Mutex<Clock>,
 }
@@ -366,6 +369,9 @@ impl Writing<'_> {
             };
             if !self.out.has_remaining() {
                 ready!(self.flush(poller))?;
+                if let Some(end) = self.closing.take() {
+                    return Poll::Ready(Err(end));
+                }
                 return if all { Poll::Ready(Ok(())) } else { Poll::Pending };
             }
             let mut slices = [io::IoSlice::new(&[]); SLICES_MAX];
@@ -384,6 +390,7 @@ impl Writing<'_> {
                     return Poll::Ready(Err(End::Because("a write accepted no bytes".to_owned())));
                 }
                 Poll::Ready(Ok(written)) => {
+                    clock.active();
                     clock.written();
                     self.out.advance(written);
                     self.answers.state().unwritten = self.out.remaining();
@@ -413,7 +420,7 @@ impl Writing<'_> {
     /// Takes the ready responses from the front of the queue. Returns whether it is now empty.
     fn collect(&mut self, poller: &mut Poller<'_>) -> Result<bool, End> {
         let mut state = self.answers.state();
-        while self.out.remaining() < UNWRITTEN_MAX {
+        while self.closing.is_none() && self.out.remaining() < UNWRITTEN_MAX {
             let pieces = match state.slots.front_mut() {
                 None => break,
                 Some(Slot::Ready(pieces)) => std::mem::take(pieces),
@@ -423,7 +430,10 @@ impl Writing<'_> {
                     match answer {
                         RequestOutcome::Frame(frame) => frame.pieces,
                         RequestOutcome::Silent => Vec::new(),
-                        RequestOutcome::Close(reason) => return Err(End::because(reason)),
+                        RequestOutcome::Close(reason) => {
+                            self.closing = Some(End::because(reason));
+                            break;
+                        }
                         // A server shutdown counts as a normal close.
                         RequestOutcome::Stopped => return Err(End::Closed),
                     }
@@ -449,22 +459,23 @@ impl Writing<'_> {
 /// One timer serves all. It is only reset when it fires, so requests cost no timer operations.
 struct Clock {
     idle_max: Option<Duration>,
-    heard: Instant,
+    /// When bytes were last read or written.
+    last_active: Instant,
     stalled: Option<Instant>,
     authenticated_by: Option<Instant>,
 }
 
 impl Clock {
     fn new(idle_max: Option<Duration>) -> Self {
-        Self { idle_max, heard: Instant::now(), stalled: None, authenticated_by: None }
+        Self { idle_max, last_active: Instant::now(), stalled: None, authenticated_by: None }
     }
 
     fn authenticating(&mut self, within: Option<Duration>) {
         self.authenticated_by = within.and_then(|within| Instant::now().checked_add(within));
     }
 
-    fn heard(&mut self) {
-        self.heard = Instant::now();
+    fn active(&mut self) {
+        self.last_active = Instant::now();
     }
 
     fn stalled(&mut self) {
@@ -479,7 +490,7 @@ impl Clock {
     fn deadline(&self) -> Instant {
         /// Effectively never.
         const NEVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
-        let idle = self.heard + self.idle_max.unwrap_or(NEVER);
+        let idle = self.last_active + self.idle_max.unwrap_or(NEVER);
         let idle = self.authenticated_by.map_or(idle, |limit| idle.min(limit));
         self.stalled.map_or(idle, |stalled| idle.min(stalled + WRITE_TIMEOUT))
     }
@@ -508,7 +519,7 @@ fn overdue(
         }
         if waiting {
             // A client that is waiting for a response is not idle.
-            clock.heard = now;
+            clock.last_active = now;
         }
         if clock.deadline() <= now {
             return Poll::Ready(End::Idle);
