@@ -153,7 +153,11 @@ impl<P: Protocol> Disk<P> {
 
     /// Notes a sequence as played if so.
     pub(super) fn record_errors(&self, sequence: &str) {
-        self.context.statuses.record_sequence(sequence, (!self.has_failed()).then(|| NOTHING_FAILED.into()));
+        self.context.statuses.record_sequence(sequence, self.played_errors().err());
+    }
+
+    pub(super) fn played_errors(&self) -> super::Completed {
+        if self.has_failed() { Ok(()) } else { Err(NOTHING_FAILED.into()) }
     }
 
     /// Likewise for [`PLAYED_ERRORS`], and for its step in which the node is to do this.

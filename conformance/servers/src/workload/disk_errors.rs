@@ -36,7 +36,7 @@ pub(super) async fn play<W: Workload>(
         return Ok(Err(NOTHING_FAILED.into()));
     };
     nemesis.wait_for(2 * UNTIL_CALL, async || disk.has_failed()).await?;
-    let completed = if disk.has_failed() { Ok(()) } else { Err(NOTHING_FAILED.into()) };
+    let completed = disk.played_errors();
     nemesis.wait_unless_exited(node, ERRORS, async || false).await?;
     // A later flush would make up for one that has failed.
     if are_transient && error == DiskError::Full {

@@ -23,6 +23,7 @@ mod message_rules;
 mod nemesis;
 mod own_rule;
 mod recorder;
+mod resets;
 mod round;
 mod rounds;
 mod schedule;
@@ -200,6 +201,9 @@ trait Workload: Sized {
 
     /// Rules for single messages between nodes. `LEADER_NODE` and `FOLLOWER_NODE` stand for a leader and another node.
     const MESSAGE_FAULTS: &[(&str, message_rules::Cause)];
+
+    /// The messages between nodes at which [`resets`] may close a connection, as rules without their action.
+    const RESETS: &[&str];
 
     /// The key in [`Self::leaders`] of the node that the voters elect.
     const QUORUM_ROLE: &str = schedule::MAIN_ROLE;

@@ -14,7 +14,7 @@ use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Completed, Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses,
-    Stop, Workload, disk_errors, early_end, slow_disk,
+    Stop, Workload, disk_errors, early_end, resets, slow_disk,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -25,7 +25,7 @@ pub(super) const STALLED: Duration = Duration::from_secs(8);
 
 /// How long a sequence waits for a message that its rule matches.
 pub(super) const MATCH: Duration = Duration::from_secs(5);
-const NO_MATCH: &str = "no rule matched a message";
+pub(super) const NO_MATCH: &str = "no rule matched a message";
 
 /// A response that was on its way when its node was lost has arrived by then.
 const IN_FLIGHT: Duration = Duration::from_millis(300);
@@ -123,7 +123,8 @@ fn possible<W: Workload>(
 ) -> Vec<(Sequence, &'static str, usize)> {
     let (size, has_proxies, mut possible) = (nemesis.all().len(), nemesis.has_proxies(), Vec::new());
     for &(sequence, name, nodes, needs, weight) in SEQUENCES {
-        let needs_proxies = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
+        let needs_proxies =
+            matches!(sequence, Sequence::Messages | Sequence::Resets | Sequence::UnheardFollower);
         let lack = match sequence {
             Sequence::StalledDisk | Sequence::SlowDisk => nemesis.disk(nemesis.all()[0]).err(),
             Sequence::DiskErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
@@ -199,7 +200,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     /// Fails if nobody takes over.
     async fn lose_node(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
         self.await_health().await?;
-        let role = if self.rng.bool() { MAIN_ROLE } else { role };
+        let role = if self.rng.bool() { W::QUORUM_ROLE } else { role };
         let lost = self.workload.leaders().get(role).copied().unwrap_or(leader);
         match W::dropped_by_isolated(lost).filter(|_| self.nemesis.can(Links) && self.rng.bool()) {
             Some(client) => self.isolate_until_dropped(lost, client).await?,
@@ -244,11 +245,9 @@ impl<W: Workload> Schedule<'_, '_, W> {
         self.wait(800).await.map(Ok)
     }
 
-    async fn isolate_minority(&mut self, role: &str, leader: Node) -> Result<(), Stop> {
+    async fn isolate_minority(&mut self, leader: Node) -> Result<(), Stop> {
         self.await_health().await?;
-        let leaders = self.workload.leaders();
-        let role = if leaders.contains_key(MAIN_ROLE) { MAIN_ROLE } else { role };
-        let leader = leaders.get(role).copied().unwrap_or(leader);
+        let leader = self.workload.leaders().get(W::QUORUM_ROLE).copied().unwrap_or(leader);
         let (all, count) = (self.nemesis.all(), self.nemesis.voters());
         let mut voters: Vec<Node> = all[..count].iter().copied().filter(|node| *node != leader).collect();
         self.rng.shuffle(&mut voters);
@@ -264,7 +263,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             self.require_dropped(leader, client).await?;
         }
         self.workload.await_resignation(leader, self.nemesis).await?;
-        self.await_failover(if count % 2 == 1 { role } else { "" }, leader).await?;
+        self.await_failover(if count % 2 == 1 { W::QUORUM_ROLE } else { "" }, leader).await?;
         self.wait(1000).await
     }
 
@@ -339,6 +338,23 @@ impl<W: Workload> Schedule<'_, '_, W> {
             self.await_health().await?;
         }
         Ok(if has_held { Ok(()) } else { Err("no flush was held".into()) })
+    }
+
+    /// The node's promises are gone with its disk, so nothing else may fail until it has caught up.
+    async fn lose_disk(&mut self, node: Node) -> Result<Completed, Stop> {
+        let workload = self.workload;
+        // What the last sequence has begun, such as a reassignment, may disturb the cluster once more.
+        for _ in 0..3 {
+            self.await_health().await?;
+            self.nemesis.sleep(Duration::from_secs(1)).await?;
+            if workload.health().await.is_ok() {
+                self.nemesis.wipe(node)?;
+                self.nemesis.sleep(Duration::from_secs(1)).await?;
+                let health = async || workload.health().await;
+                return self.nemesis.until("a node with an empty disk to catch up", health).await.map(Ok);
+            }
+        }
+        Ok(Err("the cluster did not stay healthy".into()))
     }
 
     /// Clients read what a node's own files have, before another fault has it synchronise again.
@@ -587,7 +603,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.recover().await?;
             }
             Sequence::NeededController => completed = self.need_deposed_controller().await?,
-            Sequence::Minority => self.isolate_minority(&role, leader).await?,
+            Sequence::Minority => self.isolate_minority(leader).await?,
             // A clean shutdown waits for the quorum.
             Sequence::CleanRestart => {
                 self.await_health().await?;
@@ -597,22 +613,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 }
                 self.wait(1000).await?;
             }
-            // The node's promises are gone with its disk, so nothing else may fail until it has caught up.
-            Sequence::LostDisk => {
-                self.await_health().await?;
-                self.nemesis.sleep(Duration::from_secs(1)).await?;
-                if self.workload.health().await.is_ok() {
-                    self.nemesis.wipe(follower)?;
-                    self.nemesis.sleep(Duration::from_secs(1)).await?;
-                    let workload = self.workload;
-                    self.nemesis
-                        .until("a node with an empty disk to catch up", async || workload.health().await)
-                        .await?;
-                } else {
-                    completed = Err("the cluster did not stay healthy".into());
-                }
-            }
+            Sequence::LostDisk => completed = self.lose_disk(follower).await?,
             Sequence::Messages => completed = self.disturb_messages(&role, leader, follower).await?,
+            Sequence::Resets => {
+                self.await_health().await?;
+                completed = resets::play(self.workload, self.nemesis, follower, &mut self.rng).await?;
+            }
             Sequence::UnheardFollower => self.silence_follower(&role, leader, follower).await?,
             Sequence::Own(name) => {
                 completed = self.workload.play_own_sequence(name, self.nemesis, &mut self.rng).await?;

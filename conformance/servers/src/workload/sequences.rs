@@ -54,6 +54,8 @@ pub(super) enum Sequence {
     LostDisk,
     /// Single messages are held, lost or repeated, and a node may fail at that moment.
     Messages,
+    /// Connections are reset at the messages of an election and of a node's return.
+    Resets,
     /// See [`Workload::play_own_sequence`](super::Workload::play_own_sequence).
     Own(&'static str),
 }
@@ -81,6 +83,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::CleanRestart, "clean-restart", 1, &[GracefulStop], 1),
     (Sequence::LostDisk, "lost-disk", 3, &[LostDisks], 1),
     (Sequence::Messages, "messages", 2, &[Links], 7),
+    (Sequence::Resets, "resets", 2, &[Links], 4),
 ];
 
 /// A run has time for each sequence and each rule for messages about once, and independent draws would miss a third of them. So its

@@ -326,6 +326,29 @@ impl Workload for Kafka {
         ("hold next 2 BeginQuorumEpoch request", Cause::Failover),
     ];
 
+    const RESETS: &[&str] = &[
+        "ApiVersions response to nodes",
+        "Vote request pre-vote=yes",
+        "Vote response pre-vote=no",
+        "BeginQuorumEpoch request",
+        "EndQuorumEpoch request",
+        "FetchSnapshot response",
+        "Fetch response to nodes topic=__cluster_metadata diverging=yes",
+        "Fetch response to nodes topic!=__cluster_metadata diverging=yes",
+        "ListOffsets,OffsetForLeaderEpoch response to nodes",
+        "BrokerRegistration request",
+        "BrokerRegistration response",
+        "BrokerHeartbeat request shut-down=yes",
+        "BrokerHeartbeat response shut-down=yes",
+        "AlterPartition request",
+        "AlterPartition response",
+        "LeaderAndIsr response",
+        "AllocateProducerIds response",
+        "Envelope request from nodes",
+        "AddPartitionsToTxn response to nodes",
+        "WriteTxnMarkers request from nodes",
+    ];
+
     const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
 
     const SURVIVES_KILL_WHILE_JOINING: bool = true;

@@ -106,8 +106,7 @@ pub(super) async fn play<W: Scripted>(
 
 impl<W: Scripted> Stages<'_, '_, W> {
     fn main_leader(&self) -> Node {
-        let leaders = self.workload.leaders();
-        leaders.get(MAIN_ROLE).or(leaders.values().next()).copied().unwrap_or(self.nemesis.all()[0])
+        self.workload.leaders().get(W::QUORUM_ROLE).copied().unwrap_or(self.nemesis.all()[0])
     }
 
     fn roles(&self) -> Option<Roles> {

@@ -144,6 +144,18 @@ impl Workload for ZooKeeper {
         ("hold next 2 notification", Cause::Failover),
     ];
 
+    const RESETS: &[&str] = &[
+        "notification state=looking",
+        "notification state=leading",
+        "FOLLOWERINFO,OBSERVERINFO",
+        "LEADERINFO",
+        "ACKEPOCH",
+        "DIFF,TRUNC,SNAP",
+        "NEWLEADER",
+        "NEWLEADER-ACK",
+        "UPTODATE",
+    ];
+
     const SLOW_REPLICATION: &str = "delay 60ms all PROPOSAL,ACK";
     const STALLED_FOLLOWER: &str = "hold all PROPOSAL,INFORM to FOLLOWER_NODE";
     const UNHEARD_FOLLOWER: &str = "hold all ACK from FOLLOWER_NODE";
