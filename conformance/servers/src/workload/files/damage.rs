@@ -3,7 +3,9 @@
 use std::io;
 
 use fastrand::Rng;
+use highwater_core::producer::Snapshot;
 use highwater_log::disk::join;
+use highwater_log::files::producers;
 
 use super::{Files, folders_with};
 use crate::log_names::base_offset;
@@ -45,8 +47,21 @@ pub(in crate::workload) fn replace(
     files.write(&path, position as u64, new).map(|()| 1)
 }
 
+/// Removes a ZooKeeper server's epoch files, and returns their number.
+pub(in crate::workload) fn remove_epochs(files: &dyn Files) -> io::Result<usize> {
+    let (is_epoch, mut count) = (|name: &str| ["acceptedEpoch", "currentEpoch"].contains(&name), 0);
+    for (folder, names) in folders_with(files, is_epoch) {
+        for name in names.iter().filter(|name| is_epoch(name)) {
+            files.remove(&join(&folder, name))?;
+            count += 1;
+        }
+    }
+    Ok(count)
+}
+
 /// Removes the indexes of one segment in each log, as an operator does with damaged ones. Returns the number of such segments.
-/// The other indexes go only with the `.index`, and only if the broker then `rebuilds_all`.
+/// The other indexes go only with the `.index`, and only if the broker then `rebuilds_all`. Some logs of such a broker
+/// must also rebuild their producers.
 pub(in crate::workload) fn remove_indexes(
     files: &dyn Files,
     rebuilds_all: bool,
@@ -63,9 +78,25 @@ pub(in crate::workload) fn remove_indexes(
         for name in chosen[..lost].iter().filter(|name| names.contains(name)) {
             files.remove(&join(&folder, name))?;
         }
+        if rebuilds_all && rng.u8(..3) == 0 {
+            damage_producers(files, &folder, &names)?;
+        }
         count += 1;
     }
     Ok(count)
+}
+
+/// Damages the producer snapshot that a clean stop took within the active segment, if it is in Kafka's format. A broker that
+/// ignores its checksum finds a transaction open at offset 0.
+fn damage_producers(files: &dyn Files, log: &str, names: &[String]) -> io::Result<()> {
+    let active = names.iter().filter_map(|name| base_offset(name)).max();
+    let newest = names.iter().filter_map(|name| producers::parse_name(name)).max();
+    let Some(offset) = newest.filter(|it| Some(it.unsigned_abs()) > active) else { return Ok(()) };
+    let (path, first_offset) = (join(log, &producers::name(offset)), 0_i64.to_be_bytes());
+    match files.read(&path)?.filter(|bytes| Snapshot::decode(bytes).is_ok_and(|it| !it.is_empty())) {
+        Some(bytes) => files.write(&path, (bytes.len() - first_offset.len()) as u64, &first_offset),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
 use tokio::time::sleep;
 
-use super::requests::{on, ping, sync, with_stat};
+use super::requests::{on, sync, with_stat};
 use super::session::{Reply, Session};
 use super::snapshots::NEW_SNAPSHOTS;
 use super::{Nemesis, Stop, TIMEOUT, Workload, ZooKeeper};
@@ -23,6 +23,9 @@ const ZNODES_MAX: usize = 50_000;
 
 /// How long the leader gets to propose writes before it hears that they are acknowledged.
 const HELD: Duration = Duration::from_millis(300);
+
+/// Together these have 4 MB.
+const LARGE_UPDATES: usize = 14;
 
 /// How many writes a burst has, and the milliseconds between them.
 const BURST_SHAPES: [(usize, u64); 5] = [(2, 0), (2, 1), (8, 0), (3, 1), (30, 0)];
@@ -123,7 +126,7 @@ impl ZooKeeper {
             .transpose()?;
         let write = async || {
             let writes;
-            (path, writes) = self.requests.large_updates();
+            (path, writes) = self.requests.large_updates(LARGE_UPDATES);
             // Opening a session is a write too.
             self.session.call_on(leader, vec![sync()]).await?;
             let rule = held.clone().map(|(messages, rule)| OwnRule::new(messages, rule));
@@ -138,17 +141,7 @@ impl ZooKeeper {
             nemesis.record_release();
         }
         for node in nemesis.others(leader).into_iter().rev() {
-            let read = async || {
-                let read = self.session.call_on(node, vec![sync(), Op::GetData(on(&path))]).await;
-                if read.is_err() {
-                    // The session's expiry would be a write, and could bring that server up to date.
-                    self.session.call_on(leader, vec![ping()]).await?;
-                    if self.is_ahead_of_followers() {
-                        self.session.call_on(leader, vec![self.requests.blind_write()]).await?;
-                    }
-                }
-                read
-            };
+            let read = async || self.read_after_sync(node, leader, Op::GetData(on(&path))).await;
             nemesis.until(&format!("n{node} to serve the last writes"), read).await?;
         }
         Ok(Ok(()))
@@ -163,7 +156,8 @@ impl ZooKeeper {
         let learner = self.requests.pick(&nemesis.others(leader));
         let mut reader = Session::new(&self.context, "laggard", TIMEOUT);
         nemesis.until("a session", async || reader.connect(learner).await).await?;
-        let [(_, first), (path, last)] = [self.requests.large_updates(), self.requests.large_updates()];
+        let [(_, first), (path, last)] =
+            [self.requests.large_updates(LARGE_UPDATES), self.requests.large_updates(LARGE_UPDATES)];
         let held = nemesis.add_own_rule(&rule_for(Self::STALLED_FOLLOWER, leader, learner))?;
         let written = self.session.call_on(leader, [first, last].concat()).await;
         let release = async {
@@ -251,6 +245,8 @@ impl ZooKeeper {
         if !self.context.is_shared {
             let taken = self.await_snapshots(nemesis, NEW_SNAPSHOTS).await?;
             self.context.statuses.record_sequence("new-snapshots", taken.err());
+            let taken = self.await_snapshots_by_size(nemesis).await?;
+            self.context.statuses.record_sequence("snapshots-by-size", taken.err());
             self.drop_busy_connections(nemesis).await?;
             self.fill_buffers(nemesis).await?;
             let committed = self.commit_at_once(nemesis).await?;

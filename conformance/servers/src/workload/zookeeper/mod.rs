@@ -64,6 +64,7 @@ const CONNECTIONS_MAX: usize = 300;
 
 const LOG_DIRECTORY: &str = "dataLogDir";
 
+const SNAP_SIZE_LIMIT: &str = "snapSizeLimitInKb";
 const PURGE_INTERVAL: &str = "autopurge.purgeInterval";
 const RETAINED_SNAPSHOTS: &str = "autopurge.snapRetainCount";
 
@@ -167,7 +168,7 @@ impl Workload for ZooKeeper {
             ("snapCount", &[FEWEST_TRANSACTIONS, FEWEST_TRANSACTIONS, "400", "1500", "100000"]),
             ("commitLogCount", &["5", "60", "500", "5000"]),
             ("snapshotSizeFactor", &["-1", "0.05", "0.33", "1"]),
-            ("snapSizeLimitInKb", &["", "", "200"]),
+            (SNAP_SIZE_LIMIT, &["", "", "200"]),
             // ZooKeeper 3.9.5 has failed to read its own log with 8 KiB. These exceed any burst of the workload.
             ("preAllocSize", &["1024", "2048"]),
             (PURGE_INTERVAL, &["", "1"]),
@@ -187,6 +188,10 @@ impl Workload for ZooKeeper {
                 ("commitLogCount", "5000"),
                 ("snapshotSizeFactor", "0.33"),
             ]);
+        }
+        // Only the size of the log then brings snapshots about.
+        if seed % 8 == 2 {
+            drawn.extend([("snapCount", "100000"), (SNAP_SIZE_LIMIT, "200"), (PURGE_INTERVAL, "1")]);
         }
         // A wipe empties it with the rest of the node's directory.
         if matches!(seed % 4, 1 | 2) {

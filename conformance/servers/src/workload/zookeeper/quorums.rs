@@ -200,14 +200,7 @@ impl ZooKeeper {
             let leader = self.leader_of(quorum).await?;
             self.write_batches(leader, &mut batches).await?;
             for &node in quorum.iter().filter(|node| **node != leader).chain([&leader]) {
-                if self.is_ahead_of_followers() {
-                    self.write_batches(leader, &mut 1).await?;
-                }
-                if let Err(why) = self.session.call_on(node, vec![sync(), self.requests.markers()]).await {
-                    // The session's expiry would be a write, and could bring that server up to date.
-                    self.session.call_on(leader, vec![ping()]).await?;
-                    return Err(why);
-                }
+                self.read_after_sync(node, leader, self.requests.markers()).await?;
                 if self.requests.one_in(2 * quorum.len() as u32) {
                     self.read_znodes(node).await?;
                 }
@@ -215,6 +208,19 @@ impl ZooKeeper {
             Ok(leader)
         };
         nemesis.require(FAILS_OVER, &format!("the quorum of {} to serve", names.join(", ")), serves).await
+    }
+
+    /// Reads from a server that must catch up without a further write.
+    pub(super) async fn read_after_sync(&mut self, node: Node, leader: Node, read: Op) -> Result<(), String> {
+        if self.is_ahead_of_followers() {
+            self.write_batches(leader, &mut 1).await?;
+        }
+        let replies = self.session.call_on(node, vec![sync(), read]).await;
+        if replies.is_err() {
+            // The session's expiry would be a write, and could bring that server up to date.
+            self.session.call_on(leader, vec![ping()]).await?;
+        }
+        replies.map(drop)
     }
 
     /// ZooKeeper's leader reports the start of its epoch as a zxid. Until the first write, followers refuse a client that has seen it.

@@ -402,10 +402,10 @@ impl Requests {
         (0..20).map(write).collect()
     }
 
-    /// Megabytes of writes to one znode that succeed, and a small one. Also returns its path.
-    pub(super) fn large_updates(&mut self) -> (String, Vec<Op>) {
+    /// Large writes to one znode that succeed, and a small one. Also returns its path.
+    pub(super) fn large_updates(&mut self, count: usize) -> (String, Vec<Op>) {
         let path = self.hot();
-        let sizes = [Some(LARGE_BYTES); 14].into_iter().chain([None]);
+        let sizes = std::iter::repeat_n(Some(LARGE_BYTES), count).chain([None]);
         let writes = sizes.map(|size| Op::SetData(Call { size, ..self.write(path.clone()) })).collect();
         (path, writes)
     }

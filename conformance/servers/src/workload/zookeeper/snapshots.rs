@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 
+use super::requests::Requests;
 use super::scripts::CURRENT;
-use super::{PURGE_INTERVAL, RETAINED_SNAPSHOTS, ZooKeeper};
+use super::{PURGE_INTERVAL, RETAINED_SNAPSHOTS, SNAP_SIZE_LIMIT, ZooKeeper};
 use crate::workload::files::{Files, zookeeper_logs, zookeeper_snapshots};
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop};
 
-const TAKES_SNAPSHOTS: Requirement =
-    ("coordination/snapshot/3", "that a server takes a snapshot after about snapCount transactions");
+const TAKES_SNAPSHOTS: Requirement = (
+    "coordination/snapshot/3",
+    "that a server takes a snapshot after about snapCount transactions, or snapSizeLimitInKb of log",
+);
 
 const PURGES: Requirement = (
     "coordination/snapshot/4",
@@ -62,11 +65,43 @@ impl ZooKeeper {
         nemesis: &mut Nemesis<'_, Op>,
         wanted: usize,
     ) -> Result<Completed, Stop> {
-        let count = self.context.settings.get("snapCount").and_then(|it| it.parse().ok());
+        let count = self.snap_count();
         let most = if self.context.is_alone { LONE_SNAP_COUNT_MAX } else { SNAP_COUNT_MAX };
-        if count.is_none_or(|count: usize| count > most) || self.requests.layout.release < CURRENT {
+        if count.is_none_or(|count| count > most) || self.requests.layout.release < CURRENT {
             return Ok(Err(Reason::needs("an ensemble of 3.9 or later with a small snapCount")));
         }
+        let at_once = count.unwrap_or_default() / STEPS;
+        self.write_until_snapshots(nemesis, wanted, |it| (0..at_once).map(|_| it.blind_write()).collect())
+            .await
+    }
+
+    /// Each large write exceeds the drawn limit on the log's size. They are too few for a large `snapCount`.
+    pub(super) async fn await_snapshots_by_size(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+    ) -> Result<Completed, Stop> {
+        let has_large_count = self.snap_count().is_none_or(|count| count > SNAP_COUNT_MAX);
+        if !has_large_count
+            || !self.context.settings.contains_key(SNAP_SIZE_LIMIT)
+            || self.requests.layout.release < CURRENT
+        {
+            return Ok(Err(Reason::needs(
+                "an ensemble of 3.9 or later with a large snapCount and a small snapSizeLimitInKb",
+            )));
+        }
+        self.write_until_snapshots(nemesis, NEW_SNAPSHOTS, |it| it.large_updates(1).1).await
+    }
+
+    fn snap_count(&self) -> Option<usize> {
+        self.context.settings.get("snapCount")?.parse().ok()
+    }
+
+    async fn write_until_snapshots(
+        &mut self,
+        nemesis: &mut Nemesis<'_, Op>,
+        wanted: usize,
+        draw_writes: impl Fn(&mut Requests) -> Vec<Op>,
+    ) -> Result<Completed, Stop> {
         let mut servers = Vec::new();
         for node in nemesis.all() {
             let found = nemesis.files(node).and_then(|files| Some((zookeeper_snapshots(&*files)?, files)));
@@ -75,11 +110,10 @@ impl ZooKeeper {
             };
             servers.push((node, files, old, BTreeSet::new()));
         }
-        let (mut written, at_once) = (0, count.unwrap_or_default() / STEPS);
+        let mut written = 0;
         let have_snapshots = async || {
-            let writes = (0..at_once).map(|_| self.requests.blind_write()).collect();
-            self.session.call_on(servers[0].0, writes).await?;
-            written += at_once;
+            let writes = draw_writes(&mut self.requests);
+            written += self.session.call_on(servers[0].0, writes).await?.len();
             for (_, files, old, new) in &mut servers {
                 new.extend(&zookeeper_snapshots(&**files).unwrap_or_default() - old);
             }

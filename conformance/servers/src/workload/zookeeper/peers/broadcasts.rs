@@ -2,6 +2,7 @@
 //!
 //! Some proposals are always uncommitted, so each snapshot that it takes begins in the middle of a log file.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use highwater_conformance_history::zookeeper::Op;
@@ -119,6 +120,16 @@ impl Broadcast {
         Err("no ACK came".to_owned())
     }
 
+    /// Sends so many proposals at once. Each must get one ACK, in order.
+    pub(super) async fn await_each_ack(&mut self, count: i64) -> Played {
+        self.propose(count);
+        self.flush().await?;
+        for zxid in self.proposed - count + 1..=self.proposed {
+            same("the zxid in its next ACK", self.link.expect("ACK", packet::ACK).await?.0, zxid)?;
+        }
+        Ok(())
+    }
+
     /// Like [`Self::await_ack`]. The ACK of a proposal does not stand for that of NEWLEADER.
     pub(super) async fn await_new_leader_ack(&mut self, zero: i64) -> Played {
         self.flush().await?;
@@ -218,6 +229,16 @@ impl Peers {
     /// The server leads. A learner that has any of these zxids gets all later ones, until it is so far behind that it gets a snapshot.
     async fn fall_behind(&mut self, zxids: &[i64]) -> Played {
         let (own, _quorum) = self.begin_synchronisation(|own| (own.epoch, own.zxid)).await?;
+        same(
+            "whether a learner that lacks nothing gets a snapshot",
+            self.gets_snapshot(own, own.zxid, &[]).await?,
+            false,
+        )?;
+        // ZooKeeper may report the start of an epoch. It has no such transaction, and may have no log to truncate.
+        let first = self.join(self.asker, own.epoch, self.accepted.end() << 32).await?.receive().await?;
+        if !matches!(first, Some((packet::DIFF | packet::SNAP, ..))) {
+            return Err(format!("a learner at the start of the epoch got {first:x?}, not DIFF or SNAP"));
+        }
         for (place, &last) in zxids.iter().enumerate().rev() {
             if self.gets_snapshot(own, last, &zxids[place + 1..]).await? {
                 break;
@@ -231,15 +252,27 @@ impl Peers {
     pub(super) async fn gets_snapshot(&mut self, own: Vote, last: i64, later: &[i64]) -> Played<bool> {
         let mut link = self.join(self.asker, own.epoch.min(last >> 32), last).await?;
         let mut lacking = Vec::from_iter(later.iter().flat_map(|&end| end - BATCH + 1..=end));
+        let (mut sent, mut uncommitted) = (last, VecDeque::new());
         loop {
             match link.receive().await? {
                 Some((packet::SNAP, ..)) => return Ok(true),
                 Some((packet::NEW_LEADER, ..)) => break,
-                Some((packet::PROPOSAL, zxid, _)) => lacking.retain(|it| *it != zxid),
+                Some((packet::PROPOSAL, zxid, _)) if zxid <= sent => {
+                    return Err(format!("a learner that has {sent:#x} was sent {zxid:#x}"));
+                }
+                Some((packet::PROPOSAL, zxid, _)) => {
+                    lacking.retain(|it| *it != zxid);
+                    uncommitted.push_back(zxid);
+                    sent = zxid;
+                }
+                Some((packet::COMMIT, zxid, _)) => {
+                    same("the next COMMIT", Some(zxid), uncommitted.pop_front())?
+                }
                 Some(_) => {}
                 None => return Err(format!("it ended the connection of a learner at {last:#x}")),
             }
         }
+        same("a proposal without its COMMIT before NEWLEADER", uncommitted.front(), None)?;
         lacking
             .first()
             .map_or(Ok(false), |zxid| Err(format!("a learner at {last:#x} was not sent {zxid:#x}")))

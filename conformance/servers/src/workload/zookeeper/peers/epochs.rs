@@ -138,7 +138,8 @@ impl Peers {
             links.push((peer, self.introduce(peer, if peer == LEADER { accepted } else { 0 }).await?));
         }
         for (_, link) in &mut links {
-            let (zxid, _) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
+            let (zxid, version) = link.expect("LEADERINFO", packet::LEADER_INFO).await?;
+            same("the counter and version in LEADERINFO", (zxid as u32, version), (0, encode(&PROTOCOL)))?;
             narrow("the epoch that it proposes", &mut proposed, zxid >> 32)?;
         }
         drop(replaced);

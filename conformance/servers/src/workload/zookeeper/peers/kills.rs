@@ -11,6 +11,7 @@ use super::broadcasts::{BATCH, Broadcast, KEEPS_UP, Start};
 use super::wire::tree;
 use super::{LATER_ANSWER, Nemesis, Peers, Played, SERVER, Settings, Stop, restart, setting, what};
 use crate::workload::Requirement;
+use crate::workload::zookeeper::SNAP_SIZE_LIMIT;
 
 pub(super) const LOGS_FIRST: Requirement =
     ("zab/broadcast/3", "that a follower acknowledges a proposal only once it is in its log");
@@ -58,7 +59,7 @@ impl Peers {
         rng: &mut Rng,
     ) -> Result<i64, Stop> {
         // ZooKeeper counts preallocated space against this limit, so it would start a file for each proposal.
-        let rolls_by_size = settings.contains_key("snapSizeLimitInKb");
+        let rolls_by_size = settings.contains_key(SNAP_SIZE_LIMIT);
         let backlog = setting(settings, "snapCount")
             .filter(|count| *count <= BACKLOG_MAX && !rolls_by_size)
             .unwrap_or(BATCH);

@@ -5,13 +5,16 @@
 
 mod broadcasts;
 mod commits;
+mod epoch_files;
 mod epochs;
 mod flushes;
 mod holes;
 mod kills;
 mod late_flushes;
 mod new_files;
+mod notifications;
 mod retries;
+mod roles;
 mod votes;
 mod wire;
 
@@ -152,6 +155,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
     let record =
         |name, completed: Completed| workload.context.statuses.record_sequence(name, completed.err());
     nemesis.require(COUNTS_VOTES, &what("keep its vote"), async || peers.send_idle_votes().await).await?;
+    peers.exchange_notifications(nemesis).await?;
     nemesis.require(JOINS, &what("join a leader"), async || peers.report_leaders().await).await?;
     let [compared, truncated] = nemesis
         .require(SYNCHRONISES, &what("synchronise them"), async || peers.ask_for_snapshots().await)
@@ -202,6 +206,8 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-late-truncation", peers.end_flush_late(nemesis, None).await?);
         record("played-late-snapshot", peers.end_flush_late(nemesis, Some(&wire::tree(0))).await?);
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
+        peers.try_roles(nemesis, client_address).await?;
+        record("played-epoch-files", peers.lose_epoch_files(nemesis).await?);
         peers.refuse_learner(nemesis).await?;
         nemesis.require(PROPOSES, &what("wait for voters"), async || peers.pose_as_followers().await).await?;
         if let Err(why) = peers.fail_disk(nemesis, workload.context.disk_errors(), client_address).await? {
@@ -214,6 +220,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
             "played-late-truncation",
             "played-late-snapshot",
             "played-new-files",
+            "played-epoch-files",
             PLAYED_ERRORS,
         ]
         .into_iter()
@@ -311,6 +318,10 @@ fn widen(possible: &mut RangeInclusive<i64>, epoch: i64) {
     *possible = *possible.start()..=epoch.max(*possible.end());
 }
 
+fn failed(broken: Broken) -> String {
+    format!("an election connection failed: {broken:?}")
+}
+
 fn address((host, port): &Port) -> String {
     format!("{host}:{port}")
 }
@@ -334,7 +345,6 @@ impl Peers {
     async fn notify(&mut self, from: &[Node], vote: Vote) -> Played {
         for &peer in from {
             let (mut bytes, deadline) = (Vec::new(), Instant::now() + PATIENCE);
-            let failed = |broken| format!("an election connection failed: {broken:?}");
             let mut connection = match self.connections.remove(&peer) {
                 Some(connection) => connection,
                 None => {
@@ -370,7 +380,7 @@ impl Peers {
             match connection.receive(Instant::now() + wait).await {
                 Ok(frame) => (latest, wait) = (Some(frame), LATER_ANSWER),
                 Err(Broken::TimedOut) => break,
-                Err(broken) => return Err(format!("an election connection failed: {broken:?}")),
+                Err(broken) => return Err(failed(broken)),
             }
         }
         let (vote, members) = latest.as_deref().and_then(Vote::read).ok_or("a vote got no answer")?;

@@ -6,7 +6,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::wire::{LOOKING, PATIENCE, QUIET, Vote, accept};
 use super::{
-    ASKS, Broken, CONTACT, COUNTS_VOTES, LEADER, Nemesis, Peers, Played, SERVER, Stop, restart, same, what,
+    ASKS, Broken, CONTACT, COUNTS_VOTES, LEADER, Nemesis, Peers, Played, SERVER, Stop, failed, restart, same,
+    what,
 };
 use crate::workload::{Completed, Requirement};
 
@@ -81,7 +82,7 @@ impl Peers {
             Err(Broken::TimedOut) => Err("no notification came".to_owned()),
             Err(broken) => {
                 self.connections.remove(&self.asker);
-                Err(format!("an election connection failed: {broken:?}"))
+                Err(failed(broken))
             }
         }
     }

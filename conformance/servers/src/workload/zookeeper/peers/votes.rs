@@ -1,12 +1,14 @@
 //! Votes that must not end an election, and those that must.
 
 use highwater_conformance_history::operation::Node;
-use highwater_jute::quorum::packet;
+use highwater_jute::Record;
+use highwater_jute::quorum::{LearnerInfo, packet};
 use highwater_net::TcpListener;
 use tokio::time::{sleep, timeout};
 
+use super::epochs::PROTOCOL;
 use super::wire::{FOLLOWING, LEADING, Link, PATIENCE, Vote, accept};
-use super::{LATER_ANSWER, LEADER, Peers, Played, STRANGER, narrow};
+use super::{LATER_ANSWER, LEADER, Peers, Played, SERVER, STRANGER, narrow, same};
 
 impl Peers {
     /// Sends votes that would have a quorum if they counted, or were adopted.
@@ -90,7 +92,13 @@ impl Peers {
             self.expect(step, following).await?;
         }
         let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?);
-        let (zxid, _) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
+        let (zxid, info) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
+        let info = LearnerInfo::read(&mut &info[..]).map_err(|error| format!("its FOLLOWERINFO: {error}"))?;
+        same(
+            "its id and protocol version",
+            (info.server_id, info.protocol_version),
+            (SERVER.into(), PROTOCOL),
+        )?;
         narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)
     }
 

@@ -32,6 +32,7 @@ const SNAPSHOT_MAX: usize = 512 << 20;
 pub(super) const LOOKING: i32 = 0;
 pub(super) const FOLLOWING: i32 = 1;
 pub(super) const LEADING: i32 = 2;
+pub(super) const OBSERVING: i32 = 3;
 
 /// A notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

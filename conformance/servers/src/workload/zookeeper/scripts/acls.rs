@@ -7,7 +7,7 @@ use highwater_jute::{Acl, CreateMode, Request, Response};
 
 use super::client::{
     Client, OK, Script, auth, check, create, create_as, create_guarded, delete, exists, multi, on, reading,
-    set, set_acl,
+    set, set_acl, watching,
 };
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted, wrong};
 use crate::workload::zookeeper::SUPER_DIGEST;
@@ -43,6 +43,11 @@ pub(super) async fn invalid_acls(s: &mut Script) -> Step {
         "world:someone:r",
         "unknown:anyone:r",
         "super::r",
+        "sasl:alice:r",
+        "x509:CN=alice:r",
+        "world:anyone:r,auth::r",
+        "world:anyone:rwcda,unknown:anyone:r",
+        "world:someone:rwcda",
         "auth::r",
         "digest:name:r",
         "digest:name::r",
@@ -159,7 +164,11 @@ pub(super) async fn identities(s: &mut Script) -> Step {
             for (secret, expected) in [("other", DENIED), (PASSWORD, OK)] {
                 next.gets("the superuser", auth("digest", &format!("super:{secret}")), OK).await?;
                 next.gets("the superuser", set(&path), expected).await?;
+                next.gets("the superuser", Request::GetData(watching(&path)), expected).await?;
             }
+            next.has_acl("the superuser's view", &path, parse_acl("digest:nobody:hash:r")).await?;
+            next.fires("a write that only the superuser sees", set(&path), &[&format!("changed ./{node}")])
+                .await?;
         }
         next.gets("an unknown scheme", auth("unknown", "alice"), "AuthFailed").await?;
         eventually!(s, "whether AuthFailed has closed the connection", next.is_closed().await?, true);

@@ -134,7 +134,8 @@ pub(super) struct Client {
     pub(super) xid: i32,
     /// That of the last response.
     pub(super) zxid: i64,
-    events: Vec<WatcherEvent>,
+    /// Each with its zxid.
+    events: Vec<(WatcherEvent, i64)>,
     /// The xid and operation of each request without a response.
     in_flight: VecDeque<(i32, OpCode)>,
 }
@@ -186,7 +187,9 @@ impl Client {
             let header: ReplyHeader = read(&mut body)?;
             match header.xid {
                 xid::PING => {}
-                xid::NOTIFICATION if self.events.len() < 100_000 => self.events.push(read(&mut body)?),
+                xid::NOTIFICATION if self.events.len() < 100_000 => {
+                    self.events.push((read(&mut body)?, header.zxid))
+                }
                 _ => return Ok((header, frame.slice_ref(body))),
             }
         }
@@ -235,6 +238,20 @@ impl Client {
         self.read_response().await.map_err(|broken| self.fail(PIPELINED, broken))
     }
 
+    /// The response to the oldest request in flight, which must succeed. A close is wrong too, if the same server still
+    /// takes a write from the `witness`.
+    pub(super) async fn next_ok(&mut self, step: &str, witness: &mut Self) -> Step<Response> {
+        self.attempt.note_wait(format!("{step}: no response"))?;
+        match self.read_response().await {
+            Ok(result) => result.map_err(|error| wrong(step, &error, &OK)),
+            Err(closed @ Broken::Closed(_)) => {
+                witness.ok("another connection", set(&self.root)).await?;
+                Err(wrong(step, &closed, &"a response"))
+            }
+            Err(broken) => Err(self.fail(step, broken)),
+        }
+    }
+
     pub(super) async fn skip_responses(&mut self) -> Step {
         while !self.in_flight.is_empty() {
             _ = self.next_response().await?;
@@ -255,7 +272,14 @@ impl Client {
         match header.err {
             _ if header.xid != xid => Err(Broken::Invalid(format!("the xid {} for {xid}", header.xid))),
             0 => {
-                Response::read(op, &mut &body[..]).map(Ok).map_err(|error| Broken::Invalid(error.to_string()))
+                let mut rest = &body[..];
+                match Response::read(op, &mut rest) {
+                    Ok(response) if rest.is_empty() => Ok(Ok(response)),
+                    Ok(_) => {
+                        Err(Broken::Invalid(format!("{} bytes behind the response to {op}", rest.len())))
+                    }
+                    Err(error) => Err(Broken::Invalid(error.to_string())),
+                }
             }
             code => Ok(Err(error_name(code))),
         }
@@ -351,6 +375,12 @@ impl Client {
     pub(super) async fn fires(&mut self, step: &str, request: Request, expected: &[&str]) -> Step {
         self.ok(step, request).await?;
         self.ok(step, Request::Sync(on("/"))).await?;
+        let found = sorted(self.take_events().into_iter().map(|(words, _)| words));
+        same(&format!("the events after {step}"), found, sorted(expected.iter().map(|it| (*it).to_owned())))
+    }
+
+    /// The events under the script's znode since the last call, in order, each with its zxid.
+    pub(super) fn take_events(&mut self) -> Vec<(String, i64)> {
         let words = |it: WatcherEvent| {
             let kind = match it.kind {
                 _ if it.state != state::SYNC_CONNECTED => "another state",
@@ -362,8 +392,7 @@ impl Client {
             };
             Some(format!("{kind} .{}", it.path.strip_prefix(&self.root)?))
         };
-        let found = sorted(self.events.drain(..).filter_map(words));
-        same(&format!("the events after {step}"), found, sorted(expected.iter().map(|it| (*it).to_owned())))
+        self.events.drain(..).filter_map(|(event, zxid)| Some((words(event)?, zxid))).collect()
     }
 }
 

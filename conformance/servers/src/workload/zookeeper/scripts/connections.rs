@@ -8,7 +8,7 @@ use highwater_jute::{CreateMode, Record, Request, Response};
 use tokio::time::Instant;
 
 use super::client::{OK, Script, creation, exists, new_session, reading, set};
-use crate::workload::scripts::{Stage, Step, same, sleep_ms, wrong};
+use crate::workload::scripts::{End, Stage, Step, same, sleep_ms, wrong};
 use crate::workload::zookeeper::connection::{Broken, Connection, frame};
 use crate::workload::zookeeper::session::write_request;
 
@@ -77,6 +77,56 @@ pub(super) async fn unfinished_handshakes(s: &mut Script) -> Step {
     }
     let lengths: Vec<usize> = open.iter().map(|(length, _)| *length).collect();
     same("the bytes of each unfinished handshake whose connection is open after 25 s", lengths, Vec::new())
+}
+
+/// Each byte restarts a connection's timeout, so a whole frame may take longer than that.
+pub(super) async fn slow_handshake(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::Restarted).await?;
+    let mut busy = s.begin().await?;
+    let mut handshake = Vec::new();
+    frame(&mut handshake, |out| new_session().write(out));
+    let (node, deadline) = (busy.node(), || Instant::now() + SESSIONLESS_TIMEOUT);
+    let in_time = SESSIONLESS_TIMEOUT.as_millis() as u64 / 3;
+    s.attempt.set_deadline(in_time);
+    let opened = Connection::open(node, &s.context.addresses[&node], deadline()).await;
+    let mut connection = opened.map_err(|broken| busy.fail("a new connection", broken))?;
+    let (pieces, mut sent) = (handshake.chunks(4), Ok(()));
+    let gap = u64::from(SILENCE_MS) / pieces.len() as u64;
+    for piece in pieces {
+        sleep_ms(gap).await;
+        sent = sent.and(connection.send(piece, deadline()).await);
+        busy.gets("a busy connection", exists("/"), OK).await?;
+        s.attempt.set_deadline(in_time);
+    }
+    let response = sent.and(connection.receive(deadline()).await);
+    busy.gets("a busy connection", set(&s.root), OK).await?;
+    same("the failure of a handshake that arrives slowly", response.err(), None)
+}
+
+/// A session has moved, so no expiry ends its old connection. That must time out by itself, and leave the session alive.
+pub(super) async fn abandoned_connection(s: &mut Script) -> Step {
+    const TIMEOUT_MS: i32 = 4000;
+    const ROUND_MS: u64 = 100;
+    let [from, .., to] = s.context.nodes()[..] else { return Err(End::NotDrawn("several servers")) };
+    s.attempt.await_stage(Stage::Restarted).await?;
+    s.begin().await?;
+    let mut busy = s.open(Some(from)).await?;
+    let in_time = u64::from(busy.session.timeout.min(TIMEOUT_MS).unsigned_abs()) / 3;
+    s.attempt.set_deadline(in_time);
+    let mut old = s.connect(Some(from), ConnectRequest { timeout: TIMEOUT_MS, ..new_session() }).await?;
+    let mut next = s.connect(Some(to), old.resumption()).await?;
+    // ZooKeeper rounds the timeout up to a multiple of the sessionless one. Rounds pass only while the server runs.
+    let limit_ms = u64::from(old.session.timeout.unsigned_abs()) + 2 * SESSIONLESS_TIMEOUT.as_millis() as u64;
+    for _ in 0..limit_ms / ROUND_MS {
+        s.attempt.set_deadline(in_time);
+        let is_ended = old.ends_within(Duration::from_millis(ROUND_MS)).await;
+        busy.gets("a busy connection", exists("/"), OK).await?;
+        next.gets("a moved session", exists("/"), OK).await?;
+        if is_ended {
+            return next.gets("a session whose old connection has ended", set(&s.root), OK).await;
+        }
+    }
+    Err(wrong("a moved session's old connection, 20 s after its timeout", &"open", &"closed"))
 }
 
 /// Requests may follow a handshake at once, and pings never use a connection up. The session's old connection is closed unprompted.

@@ -4,6 +4,7 @@ mod acls;
 mod client;
 mod connections;
 mod credentials;
+mod events;
 mod expiry;
 mod model;
 mod moves;
@@ -13,6 +14,7 @@ mod sessions;
 mod snapshots;
 mod stability;
 mod sweeps;
+mod throttling;
 mod watch_tables;
 mod watches;
 mod words;
@@ -41,10 +43,10 @@ impl Scripted for ZooKeeper {
 
     const SCRIPTS: Table<Script> = table! {
         ZNODES => znodes::{paths, modes, multis, large_znodes, containers, deleted_containers, stored_fields};
-        ZNODES => znodes::{built_in_znodes};
+        ZNODES => znodes::{built_in_znodes, multi_results};
         ZNODES => words::{monitored_counts};
         ZNODES => sweeps::{due_together};
-        ZNODES => refusals::{odd_requests};
+        ZNODES => refusals::{odd_requests, error_precedence};
         ZNODES => pipelines::{refilled_container, doomed_container};
         ZNODES => snapshots::{fuzzy_snapshot};
         ZNODES => model::{random_pipelines};
@@ -52,13 +54,15 @@ impl Scripted for ZooKeeper {
         ACLS => credentials::{odd_credentials, odd_ids, long_identity};
         SESSIONS => moves::{moved_sessions};
         SESSIONS => refusals::{refused_handshakes, longest_frame};
-        SESSIONS => sessions::{handshakes, invalid_frames, ephemerals};
+        SESSIONS => sessions::{handshakes, handshake_fields, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
         SESSIONS => watch_tables::{watch_combinations, missed_changes, root_watches};
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
-        SESSIONS => pipelines::{busy_follower};
+        SESSIONS => pipelines::{busy_follower, pipelined_close};
+        SESSIONS => events::{ordered_events, pipelined_watches};
         SESSIONS => connections::{silent_connections, eager_requests, last_responses};
-        SESSIONS => connections::{unfinished_handshakes};
+        SESSIONS => connections::{unfinished_handshakes, slow_handshake, abandoned_connection};
+        SESSIONS => throttling::{unread_responses, unread_events, crowded_pipelines};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
         SESSIONS => words::{listed_sessions, counted_packets, reset_counts};
         SESSIONS => words::{reported_settings, trace_mask};

@@ -202,3 +202,33 @@ pub(super) async fn busy_follower(s: &mut Script) -> Step {
     }
     Ok(())
 }
+
+/// A close deletes what its session owns after the uncommitted writes before it, and nothing that it only used to own.
+pub(super) async fn pipelined_close(s: &mut Script) -> Step {
+    s.begin().await?;
+    for node in s.context.nodes() {
+        let (mut owner, parent) = (s.open(Some(node)).await?, s.path(&node.to_string()));
+        let [brief, claimed, deleted, replaced, undone] =
+            ["brief", "claimed", "deleted", "replaced", "undone"].map(|name| format!("{parent}/{name}"));
+        let own = |path: &str| create_as(path, Ephemeral);
+        let znodes = multi([create(&parent), create(&claimed), own(&deleted), own(&replaced)]);
+        owner.gets("znodes", znodes, "Ok Ok Ok Ok").await?;
+        let requests = vec![
+            multi([own(&brief), delete(&brief), create(&brief)]),
+            multi([delete(&claimed), own(&claimed)]),
+            delete(&deleted),
+            multi([set(&replaced), delete(&replaced), create(&replaced)]),
+            multi([own(&undone), check(&undone, 7)]),
+            create(&undone),
+            Request::CloseSession(()),
+        ];
+        owner.post(requests).await?;
+        owner.skip_responses().await?;
+        let mut reader = s.open(Some(node)).await?;
+        let left = reader.list(Request::GetChildren(reading(&parent))).await?.join(" ");
+        same("the znodes after a close behind writes", left.as_str(), "brief replaced undone")?;
+        let found = reader.stat(&parent).await?.map(|it| (it.cversion, it.pzxid));
+        same("the parent's cversion and pzxid", found, Some((13, owner.zxid)))?;
+    }
+    Ok(())
+}

@@ -11,8 +11,8 @@ use highwater_jute::{CreateMode, Record, Request, Response};
 use tokio::time::Instant;
 
 use super::client::{
-    OK, Script, check, create, create_guarded, creation, exists, multi, new_session, on, reading, set,
-    watching,
+    OK, Script, check, create, create_as, create_guarded, creation, delete, exists, multi, new_session, on,
+    reading, set, set_acl, watching,
 };
 use super::watches::{PERSISTENT, add, of_kind};
 use crate::workload::scripts::{Step, eventually, same};
@@ -148,6 +148,42 @@ pub(super) async fn longest_frame(s: &mut Script) -> Step {
             is_ended,
             length > FRAME_MAX,
         )?;
+    }
+    Ok(())
+}
+
+/// Which error a write gets if it is wrong in two ways.
+pub(super) async fn error_precedence(s: &mut Script) -> Step {
+    let (mut client, path) = (s.begin().await?, |name: &str| s.path(name));
+    let sequential = |name| create_as(&path(name), CreateMode::PersistentSequential);
+    let znodes = multi([
+        create_guarded(&path("locked"), "world:anyone:r"),
+        create_as(&path("ephemeral"), CreateMode::Ephemeral),
+        create(&path("taken0000000003")),
+    ]);
+    client.gets("znodes", znodes, "Ok Ok Ok").await?;
+    let cases = [
+        ("a null character without a parent", create(&path("absent/\0")), "BadArguments"),
+        ("an invalid name without a parent", create(&path("absent/.")), "NoNode"),
+        ("an empty name in the middle", create(&path("/a")), "NoNode"),
+        ("an empty name at the top", create(&format!("/{}", s.root)), "BadArguments"),
+        ("an invalid name without permission", create(&path("locked/.")), "NoAuth"),
+        ("an invalid name under an ephemeral znode", create(&path("ephemeral/.")), "BadArguments"),
+        ("an invalid name", delete(&path(".")), "NoNode"),
+        ("a slash behind a znode", delete(&path("ephemeral/")), "NoNode"),
+        ("dots in the middle", set(&path("\u{e9}/../a")), "BadArguments"),
+        ("no ACL and no parent", create_guarded(&path("absent/a"), ""), "InvalidAcl"),
+        ("no ACL and a name in use", create_guarded(&path("locked"), ""), "InvalidAcl"),
+        ("no ACL and no znode", set_acl(&path("absent"), ""), "InvalidAcl"),
+        ("no ACL and no permission", set_acl(&path("locked"), ""), "InvalidAcl"),
+        ("no ACL and an invalid name", set_acl(&path("."), ""), "BadArguments"),
+        ("an invalid prefix", sequential("\u{1}"), "BadArguments"),
+        ("a sequence number in use", sequential("taken"), "NodeExists"),
+        ("a dot as a prefix", sequential("."), OK),
+        ("the sequence number after refused writes", exists(&path(".0000000003")), OK),
+    ];
+    for (step, request, expected) in cases {
+        client.gets(step, request, expected).await?;
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Scripts about sessions and connections.
 
-use highwater_jute::connect::{ConnectRequest, RequestHeader};
+use highwater_jute::connect::{ConnectRequest, ConnectResponse, RequestHeader};
 use highwater_jute::{CreateMode, OpCode, Record, Request};
 
 use super::client::{OK, Script, create, create_as, delete, exists, new_session, on, reading, set};
@@ -18,6 +18,11 @@ pub(super) async fn handshakes(s: &mut Script) -> Step {
             let shortest = s.connect(node, ConnectRequest { timeout: 1, ..new_session() }).await?.session;
             let (least, most) = (shortest.timeout, first.session.timeout);
             same("whether timeouts have bounds", 1 < least && least <= most && most < i32::MAX, true)?;
+            for timeout in [0, -1] {
+                let found =
+                    s.connect(node, ConnectRequest { timeout, ..new_session() }).await?.session.timeout;
+                same(&format!("the timeout for a client that asks for {timeout}"), found, least)?;
+            }
             let timeout = least.midpoint(most);
             let old =
                 s.connect(node, ConnectRequest { timeout, read_only: None, ..new_session() }).await?.session;
@@ -111,9 +116,16 @@ pub(super) async fn ephemerals(s: &mut Script) -> Step {
     }
     owner.ok("a barrier", set(&s.root)).await?;
     let all = sorted([a.clone(), ab.clone(), b]);
-    for (prefix, expected) in
-        [("/", &all[..]), ("", &all), (&a, &all[..2]), (&ab, &all[1..2]), (&replaced, &[])]
-    {
+    for (prefix, expected) in [
+        ("/", &all[..]),
+        ("", &all),
+        (" ", &all),
+        (" / ", &all),
+        ("ab", &[]),
+        (&a, &all[..2]),
+        (&ab, &all[1..2]),
+        (&replaced, &[]),
+    ] {
         same("the ephemeral znodes", &owner.list(Request::GetEphemerals(on(prefix))).await?[..], expected)?;
     }
     s.attempt.set_deadline(u64::from(other.session.timeout.unsigned_abs()) / 2);
@@ -126,4 +138,30 @@ pub(super) async fn ephemerals(s: &mut Script) -> Step {
     )?;
     let found = other.stat(&s.root).await?.map(|it| (it.cversion, it.num_children));
     same("the parent's cversion and children", found, Some((9, 1)))
+}
+
+/// A resumption and both kinds of refusal have the read-only flag just if the request has it. A refusal tells nothing.
+pub(super) async fn handshake_fields(s: &mut Script) -> Step {
+    for (is_leader, read_only) in [(true, None), (true, Some(true)), (false, None), (false, Some(true))] {
+        let node = s.server(is_leader).await;
+        let first =
+            s.connect(node, ConnectRequest { read_only, password: vec![1; 16], ..new_session() }).await?;
+        same("a new session's read-only flag", first.session.read_only, read_only.map(|_| false))?;
+        s.attempt.set_deadline(u64::from(first.session.timeout.unsigned_abs()) / 2);
+        let resumption = ConnectRequest { read_only, ..first.resumption() };
+        let refusal = ConnectResponse { session_id: 0, timeout: 0, password: vec![0; 16], ..first.session };
+        for place in [0, 15] {
+            let mut guess = resumption.clone();
+            guess.password[place] ^= 1;
+            let mut refused = s.connect(node, guess).await?;
+            same("the response to a password with one wrong bit", &refused.session, &refusal)?;
+            same("whether a wrong password ends its connection", refused.is_closed().await?, true)?;
+        }
+        let mut next = s.connect(node, resumption.clone()).await?;
+        same("the resumed session", &next.session, &first.session)?;
+        next.ok("a session", Request::CloseSession(())).await?;
+        s.attempt.end_deadline();
+        same("the response for a closed session", s.connect(node, resumption).await?.session, refusal)?;
+    }
+    Ok(())
 }

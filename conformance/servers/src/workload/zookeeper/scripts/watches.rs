@@ -25,8 +25,12 @@ pub(super) fn of_kind(path: &str, kind: i32) -> WatchesRequest {
 pub(super) async fn watch_modes(s: &mut Script) -> Step {
     let mut client = s.begin().await?;
     let [a, b, c] = ["a", "a/b", "a/b/c"].map(|name| s.path(name));
-    client.gets("an unknown mode", add(&a, 2), "MarshallingError").await?;
-    client.gets("an unknown kind", Request::CheckWatches(of_kind(&a, 6)), "MarshallingError").await?;
+    for (mode, kind) in [(-1, 0), (2, 6)] {
+        client.gets("an unknown mode", add(&a, mode), "MarshallingError").await?;
+        for request in [Request::CheckWatches, Request::RemoveWatches] {
+            client.gets("an unknown kind", request(of_kind(&a, kind)), "MarshallingError").await?;
+        }
+    }
     for request in [Request::GetData(watching(&a)), Request::GetChildren(watching(&a))] {
         client.gets("a missing znode", request, "NoNode").await?;
     }

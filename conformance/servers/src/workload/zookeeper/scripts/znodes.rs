@@ -6,7 +6,7 @@ use highwater_jute::CreateMode::{
     Container, Ephemeral, Persistent, PersistentSequential, PersistentSequentialWithTtl, PersistentWithTtl,
 };
 use highwater_jute::request::{CreateRequest, CreateTtlRequest, MultiRequest, SetAclRequest, SetDataRequest};
-use highwater_jute::response::{OpResult, PathResponse};
+use highwater_jute::response::{Create2Response, MultiResponse, OpResult, PathResponse};
 use highwater_jute::{Request, Response, Stat};
 
 use super::client::{
@@ -214,6 +214,8 @@ pub(super) async fn containers(s: &mut Script) -> Step {
         client.gets("a TTL znode with a child", both, "Ok Ok").await?;
     }
     client.ok("a long time to live", timed("young", 3_600_000)).await?;
+    client.ok("a sequential TTL znode", create_ttl(&path(""), PersistentSequentialWithTtl, 1)).await?;
+    client.ok("a container that has never had a child", set(&path("unused"))).await?;
 
     s.attempt.await_stage(Stage::Restarted).await?;
     let mut client = s.open(None).await?;
@@ -360,6 +362,39 @@ pub(super) async fn built_in_znodes(s: &mut Script) -> Step {
                 same("the number of members, and their znode's versions", found, (nodes.len(), -1, -1))?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Each result of a multi has its operation's type, and the stat as it was then. All share a zxid and a time.
+pub(super) async fn multi_results(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let [path, child] = ["a", "a/b"].map(|name| s.path(name));
+    let timed = s.has_ttl.then(|| create_ttl(&path, PersistentWithTtl, TTL_MAX));
+    for first in [create_as(&path, Container)].into_iter().chain(timed) {
+        let request = multi([
+            first,
+            create(&child),
+            set(&path),
+            check(&path, 1),
+            delete(&child),
+            delete(&path),
+            set(&s.root),
+        ]);
+        let found = client.ok("each kind of operation", request).await?;
+        let root = client.stat(&s.root).await?.unwrap_or_default();
+        let (zxid, time) = (root.mzxid, root.mtime);
+        let new = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, ..Stat::default() };
+        let results = vec![
+            OpResult::Create2(Create2Response { path: path.clone(), stat: Stat { data_length: 5, ..new } }),
+            OpResult::Create(PathResponse { path: child.clone() }),
+            OpResult::SetData(Stat { version: 1, cversion: 1, num_children: 1, data_length: 4, ..new }),
+            OpResult::Check,
+            OpResult::Delete,
+            OpResult::Delete,
+            OpResult::SetData(root),
+        ];
+        same("the results of a multi", found, Response::Multi(MultiResponse { results }))?;
     }
     Ok(())
 }
