@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
 use highwater_wire::messages::{
-    AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, ProduceRequest,
-    TxnOffsetCommitRequest,
+    AddPartitionsToTxnRequest, ConsumerGroupHeartbeatRequest, DescribeLogDirsRequest, EndTxnRequest,
+    ProduceRequest, TxnOffsetCommitRequest,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
@@ -26,6 +26,9 @@ const WITH_FIVE_BATCHES: i16 = 4;
 /// The version of Produce in Kafka 4.1.
 const CURRENT_PRODUCE: i16 = 13;
 
+/// The version of DescribeLogDirs in Kafka 4.3.
+const LOG_DIRS_OF_4_3: i16 = 5;
+
 /// How long brokers get to name a transaction coordinator. With Kafka's defaults, fewer than three never do.
 const WAIT: Duration = Duration::from_secs(8);
 
@@ -44,6 +47,8 @@ pub(super) struct Support {
     pub(super) remembers_five_batches: bool,
     /// Whether the brokers have the APIs of Kafka 4.1. Earlier releases differ in many error codes, and cannot upgrade `kraft.version`.
     pub(super) is_current: bool,
+    /// Or a later release. Only an unrelated version tells of what has changed in it.
+    pub(super) is_kafka_4_3: bool,
 }
 
 /// Notes what the workload must leave out.
@@ -82,15 +87,23 @@ pub(super) async fn find(
     let version = nemesis.until("the brokers' API versions", version).await?;
     support.remembers_five_batches = version >= WITH_FIVE_BATCHES;
     support.is_current = version >= CURRENT_PRODUCE;
+    let version = async || {
+        let found = client.version::<DescribeLogDirsRequest>(node, i16::MAX).await;
+        has(found, LOG_DIRS_OF_4_3).map_err(|it| it.to_string())
+    };
+    support.is_kafka_4_3 = nemesis.until("the brokers' API versions", version).await?;
     Ok(support)
+}
+
+fn has(version: Result<i16, Failure>, needed: i16) -> Result<bool, Failure> {
+    match version {
+        Err(failure) if failure.is_unsupported() => Ok(false),
+        version => version.map(|version| version >= needed),
+    }
 }
 
 async fn advertised(client: &mut Client) -> Result<Support, Failure> {
     let node = client.any_node();
-    let has = |version: Result<i16, Failure>, needed: i16| match version {
-        Err(failure) if failure.is_unsupported() => Ok(false),
-        version => version.map(|version| version >= needed),
-    };
     if !has(client.version::<EndTxnRequest>(node, i16::MAX).await, 0)? {
         return Ok(Support::default());
     }

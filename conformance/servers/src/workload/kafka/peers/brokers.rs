@@ -337,8 +337,12 @@ impl Brokers<'_> {
         self.active.insert(leader, FAR);
         self.keep_alive().await?;
         self.active.remove(&former);
-        for step in ["a leader that wants to shut down", "a shutdown that one broker has not heard of"] {
-            same(step, self.heartbeat(step, former, FAR, SHUT_DOWN).await?.1, ACTIVE)?;
+        for (step, wish) in [
+            ("a leader that wants to shut down", SHUT_DOWN),
+            ("a shutdown that one broker has not heard of", SHUT_DOWN),
+            ("a wish to be fenced during that shutdown", (true, true)),
+        ] {
+            same(step, self.heartbeat(step, former, FAR, wish).await?.1, ACTIVE)?;
         }
         self.leader_epoch += 1;
         self.alter("an earlier leader epoch", outdated, ErrorCode::FENCED_LEADER_EPOCH).await?;

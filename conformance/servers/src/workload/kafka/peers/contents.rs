@@ -65,10 +65,38 @@ impl Contents {
         Ok(())
     }
 
+    /// These brokers send no heartbeats. On a slow machine their sessions may end, which changes what a controller decides.
+    pub(super) fn unless_fenced(&self, brokers: &[i32], miss: Miss) -> Miss {
+        let is_fenced = self.metadata.iter().any(|record| match record {
+            MetadataRecord::BrokerRegistrationChange(it) => it.fenced == 1 && brokers.contains(&it.broker.0),
+            MetadataRecord::FenceBroker(it) => brokers.contains(&it.broker.0),
+            _ => false,
+        });
+        if is_fenced {
+            Miss::Unsupported("a played broker's session ended too soon".to_owned())
+        } else {
+            miss
+        }
+    }
+
     /// The ids in the last VotersRecord.
     pub(super) fn voters(&self) -> Option<Vec<i32>> {
+        self.last_voters().map(ids)
+    }
+
+    /// Whether the last VotersRecord has this voter's key, versions and listeners. Hosts may be spelled differently.
+    pub(super) fn has_voter(&self, voter: &Voter) -> bool {
+        let listeners = |it: &Voter| sorted(it.endpoints.iter().map(|it| (it.name.clone(), it.port)));
+        self.last_voters().unwrap_or_default().iter().any(|it| {
+            it.key == voter.key
+                && it.kraft_version_max >= voter.kraft_version_max
+                && listeners(it) == listeners(voter)
+        })
+    }
+
+    fn last_voters(&self) -> Option<&[Voter]> {
         self.control.iter().rev().find_map(|record| match record {
-            ControlRecord::Voters(voters) => Some(ids(voters)),
+            ControlRecord::Voters(voters) => Some(&voters[..]),
             _ => None,
         })
     }

@@ -19,7 +19,7 @@ use crate::workload::kafka::topics::MIN_ISR;
 /// The brokers' ids.
 pub(super) const ACTIVE: [i32; 3] = [8_990, 8_991, 8_992];
 pub(super) const FENCED: [i32; 2] = [8_993, 8_994];
-const STOPPING: i32 = 8_995;
+pub(super) const STOPPING: i32 = 8_995;
 const FIRST_OLD: i32 = 8_800;
 
 /// The epochs of all brokers and partitions.
@@ -107,7 +107,7 @@ pub(super) fn without_directories(mut record: MetadataRecord) -> MetadataRecord 
 }
 
 impl Cluster {
-    fn level(&self, feature: &str) -> i16 {
+    pub(super) fn level(&self, feature: &str) -> i16 {
         self.features.iter().find(|it| it.name == feature).map_or(0, |it| it.min_supported_version)
     }
 
@@ -194,7 +194,7 @@ impl Cluster {
         all
     }
 
-    fn broker(&self, id: i32) -> RegisterBrokerRecord {
+    pub(super) fn broker(&self, id: i32) -> RegisterBrokerRecord {
         let features = self.features.iter().map(|it| SupportedFeature {
             name: it.name.to_string(),
             lowest: it.min_supported_version,

@@ -1,5 +1,7 @@
 //! Leads a voter whose peers are dead. Each of its fetches shows what the last response has done to its log.
 
+use std::time::Duration;
+
 use highwater_conformance_history::kafka::Op;
 use highwater_core::NodeId;
 use highwater_core::batch::{ControlRecord, control_batch};
@@ -121,7 +123,7 @@ impl Others {
         for (end_offset, is_deposed) in [(log.1 + AHEAD, false), (log.1 + 2 * AHEAD, true)] {
             let (id, bytes) = ((self.epoch, end_offset), self.cluster.snapshot(self.epoch, &[], &[]));
             let start = &bytes[..100];
-            self.send_parts(fetch, id, start.chunks(50), bytes.len()).await?;
+            self.send_parts(fetch, id, start.chunks(50), bytes.len(), Duration::ZERO).await?;
             let request = self.fetch_of_snapshot(id, start.len() as i64).await?;
             if is_deposed {
                 self.enter_epoch(Some(self.cluster.followers[1]));
@@ -134,20 +136,23 @@ impl Others {
         Ok(())
     }
 
-    /// Refers a fetch to a snapshot of this size, and sends these parts of it.
+    /// Refers a fetch to a snapshot of this size, and sends these parts of it, each after the delay.
     pub(super) async fn send_parts(
         &mut self,
         fetch: Fetch,
         id: LogEnd,
         parts: impl Iterator<Item = &[u8]>,
         size: usize,
+        delay: Duration,
     ) -> Attempt {
         let (mut reply, mut position) = (self.reply(ErrorCode::NONE), 0);
         reply.fetched.snapshot_id = SnapshotId { end_offset: id.1, epoch: id.0 };
         fetch.request.respond(reply);
         for part in parts {
             let reply = Reply { snapshot_bytes: size as i64, ..self.with_records(part.to_vec()) };
-            self.fetch_of_snapshot(id, position).await?.respond(reply);
+            let request = self.fetch_of_snapshot(id, position).await?;
+            sleep(delay).await;
+            request.respond(reply);
             position += part.len() as i64;
         }
         Ok(())

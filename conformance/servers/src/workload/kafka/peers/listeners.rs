@@ -1,6 +1,8 @@
 //! Listens in place of dead voters, and hands over the quorum's requests to them.
 
 use std::error::Error;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -95,7 +97,17 @@ impl Drop for Request {
 /// A request, or why a connection has ended.
 pub(super) type Received = Result<Request, String>;
 
+/// How often the node has asked for another voter set.
+#[derive(Default)]
+pub(super) struct VoterRequests {
+    /// UpdateRaftVoter, which is accepted.
+    pub(super) updates: AtomicUsize,
+    /// AddRaftVoter and RemoveRaftVoter, which get no response.
+    pub(super) changes: AtomicUsize,
+}
+
 pub(super) struct Listeners {
+    pub(super) voter_requests: Arc<VoterRequests>,
     pub(super) received: mpsc::Receiver<Received>,
     _tasks: JoinSet<()>,
 }
@@ -112,11 +124,17 @@ impl Listeners {
             api.min_version <= api.max_version
         });
         let ((requests, received), mut tasks) = (mpsc::channel(CONNECTIONS_MAX), JoinSet::new());
+        let voter_requests = Arc::new(VoterRequests::default());
         for (id, (host, port)) in ports {
-            let voter = Voter { id: *id, versions: versions.clone(), requests: requests.clone() };
+            let voter = Voter {
+                id: *id,
+                versions: versions.clone(),
+                requests: requests.clone(),
+                voter_requests: voter_requests.clone(),
+            };
             tasks.spawn(voter.listen(TcpListener::bind(host, *port, 16)?));
         }
-        Ok(Self { received, _tasks: tasks })
+        Ok(Self { voter_requests, received, _tasks: tasks })
     }
 }
 
@@ -125,6 +143,7 @@ struct Voter {
     id: i32,
     versions: ApiVersionsResponse,
     requests: mpsc::Sender<Received>,
+    voter_requests: Arc<VoterRequests>,
 }
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -174,7 +193,14 @@ impl Voter {
         };
         Ok(Some(match header.api {
             ApiKey::ApiVersions => framed::<ApiVersionsRequest>(&header, self.versions.clone())?,
-            ApiKey::UpdateRaftVoter => framed::<UpdateRaftVoterRequest>(&header, Default::default())?,
+            ApiKey::UpdateRaftVoter => {
+                self.voter_requests.updates.fetch_add(1, Ordering::Relaxed);
+                framed::<UpdateRaftVoterRequest>(&header, Default::default())?
+            }
+            ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter => {
+                self.voter_requests.changes.fetch_add(1, Ordering::Relaxed);
+                return Ok(None);
+            }
             _ => {
                 let Some((epoch, body)) = decode(&header, bytes.clone())? else { return Ok(None) };
                 // A voter that only shares this address never votes.

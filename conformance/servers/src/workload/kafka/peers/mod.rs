@@ -6,16 +6,24 @@ mod brokers;
 mod candidates;
 mod classic_isr;
 mod contents;
+mod decisions;
+mod endpoints;
 mod flushes;
 mod followers;
+mod idle;
 mod image;
 mod leaders;
 mod listeners;
 mod messages;
 mod others;
+mod partitions;
+mod placement;
+mod progress;
 mod rollbacks;
 mod snapshots;
+mod timeouts;
 mod transactions;
+mod transitions;
 mod voter_changes;
 mod voter_sets;
 mod voters;
@@ -42,6 +50,7 @@ use crate::workload::disk::PLAYED_ERRORS;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 use messages::{QuorumRequest, Replica, Reply};
 
+const IDLE: &str = "idle-metadata-log";
 const BROKERS: &str = "played-brokers";
 const FOLLOWERS: &str = "played-followers";
 const CANDIDATES: &str = "played-candidates";
@@ -51,12 +60,18 @@ const TRANSACTIONS: &str = "played-metadata-transactions";
 const SNAPSHOTS: &str = "played-snapshots";
 const ROLLBACKS: &str = "played-rollbacks";
 const CLASSIC_ISR: &str = "played-isr-without-elr";
+const DECISIONS: &str = "played-decisions";
+const PLACEMENT: &str = "played-placement";
+const PROGRESS: &str = "played-progress";
+const FETCH_TIMEOUTS: &str = "played-fetch-timeouts";
+const ELECTION_TIMEOUTS: &str = "played-election-timeouts";
 const STALLS: &str = "played-stalls";
 const VOTER_CHANGES: &str = "played-voter-changes";
+const ENDPOINTS: &str = "played-endpoints";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 12] = [
+const ALONE: [&str; 18] = [
     FOLLOWERS,
     CANDIDATES,
     LEADERS,
@@ -65,9 +80,15 @@ const ALONE: [&str; 12] = [
     SNAPSHOTS,
     ROLLBACKS,
     CLASSIC_ISR,
+    DECISIONS,
+    PLACEMENT,
+    PROGRESS,
     STALLS,
     PLAYED_ERRORS,
+    FETCH_TIMEOUTS,
+    ELECTION_TIMEOUTS,
     VOTER_CHANGES,
+    ENDPOINTS,
     VOTER_SETS,
 ];
 
@@ -128,9 +149,10 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
         names.iter().for_each(|name| statuses.record_sequence(name, completed.clone().err()));
     };
     if let Err(why) = is_possible(kafka, nemesis, &mut client).await? {
-        record(&[&[BROKERS], &ALONE[..]].concat(), Err(why));
+        record(&[&[IDLE, BROKERS], &ALONE[..]].concat(), Err(why));
         return Ok(());
     }
+    record(&[IDLE], idle::run(&mut client, nemesis).await?);
     record(&[BROKERS], brokers::run(&mut client, nemesis).await?);
 
     if nemesis.voters() < 3 || !nemesis.can(Capability::Processes) {
@@ -186,8 +208,13 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
         snapshots::play(&mut others, nemesis).await?;
         rollbacks::play(&mut others, nemesis).await?;
         classic_isr::play(&mut others, nemesis).await?;
+        record(&[DECISIONS], decisions::play(&mut others, nemesis).await?);
+        record(&[PLACEMENT], completed(placement::play(&mut others, nemesis).await)?);
+        progress::play(&mut others, nemesis).await?;
+    } else {
+        record(&[DECISIONS, PLACEMENT], takes_image.clone());
     }
-    record(&[SNAPSHOTS, ROLLBACKS, CLASSIC_ISR], takes_image.clone());
+    record(&[SNAPSHOTS, ROLLBACKS, CLASSIC_ISR, PROGRESS], takes_image.clone());
     let can_stall = nemesis.disk(others.cluster.node).and(takes_image.clone());
     if can_stall.is_ok() {
         flushes::play(&mut others, nemesis).await?;
@@ -196,15 +223,27 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
     let context = &others.client.shared.context;
     // Those take longest as it is.
     let has_time = needs(context.is_alone || !context.has_voter_changes, "a cluster without voter changes");
-    match nemesis.failing_disk(others.cluster.node).and(has_time).and(takes_image.clone()) {
+    // The clusters share the timeouts out.
+    let has_elections = needs(context.is_alone || context.has_voter_changes, "a cluster with voter changes");
+    match nemesis.failing_disk(others.cluster.node).and(has_time.clone()).and(takes_image.clone()) {
         Ok(()) => flushes::play_errors(&mut others, nemesis).await?,
         lack => record(&[PLAYED_ERRORS], lack),
     }
+    let has_fetches = has_time.and(takes_image.clone());
+    if has_fetches.is_ok() {
+        timeouts::play_fetches(&mut others, nemesis).await?;
+    }
+    record(&[FETCH_TIMEOUTS], has_fetches);
+    if has_elections.is_ok() {
+        timeouts::play_elections(&mut others, nemesis).await?;
+    }
+    record(&[ELECTION_TIMEOUTS], has_elections);
     let can_change = is_dynamic.clone().and(takes_image);
     if can_change.is_ok() {
         voter_changes::play(&mut others, nemesis).await?;
+        endpoints::play(&mut others, nemesis).await?;
     }
-    record(&[VOTER_CHANGES], can_change);
+    record(&[VOTER_CHANGES, ENDPOINTS], can_change);
     if is_dynamic.is_ok() {
         voter_sets::play(&mut others, nemesis).await?;
     }

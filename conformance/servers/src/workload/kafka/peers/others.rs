@@ -2,6 +2,7 @@
 //!
 //! The node's timers may spoil an attempt at a step. Each attempt begins a new epoch, so it does not depend on the last one.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
@@ -15,8 +16,11 @@ use super::messages::{LogEnd, QuorumRequest, Replica, Reply};
 use super::{Cluster, Halt, PATIENCE, Peers, violated};
 use crate::features::api_versions;
 use crate::workload::disk::Disk;
-use crate::workload::kafka::client::{Client, TIMEOUT};
+use crate::workload::kafka::client::{Client, Failure, TIMEOUT};
 use crate::workload::{Nemesis, Requirement, Stop};
+
+const KEEPS_ROLE: Requirement =
+    ("kraft/observers/1", "that a controller neither joins nor leaves the voters unless it is told to");
 
 /// How long an attempt waits for what needs no timeout of the node.
 pub(super) const PROMPTLY: Duration = Duration::from_secs(5);
@@ -34,6 +38,15 @@ pub(super) enum Miss {
     Wrong(Requirement, String),
     /// The node may be right, but the suite cannot tell.
     Unsupported(String),
+}
+
+impl From<Failure> for Miss {
+    fn from(failure: Failure) -> Self {
+        match failure.is_unsupported() {
+            true => Self::Unsupported(failure.to_string()),
+            false => Self::Late(failure.to_string()),
+        }
+    }
 }
 
 impl Miss {
@@ -146,7 +159,11 @@ impl Others {
         self.disk = nemesis.disk(node).or_else(|_| nemesis.failing_disk(node)).ok();
         let is_decided = async || {
             self.log_ends.clear();
-            match attempt(self).await {
+            let result = attempt(self).await;
+            let changes = self.listeners.voter_requests.changes.load(Ordering::Relaxed);
+            match require(KEEPS_ROLE, changes == 0, "sent AddRaftVoter or RemoveRaftVoter by itself")
+                .and(result)
+            {
                 Ok(result) => Ok(Ok(result)),
                 Err(Miss::Wrong(requirement, found)) => Ok(Err(violated(node, requirement, &found).into())),
                 Err(Miss::Unsupported(why)) => Ok(Err(Halt::LeftOut(why))),
@@ -160,6 +177,11 @@ impl Others {
     pub(super) fn restart(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         self.started = super::restart(nemesis, &mut self.client, self.cluster.node)?;
         Ok(())
+    }
+
+    /// How often the node has sent UpdateRaftVoter.
+    pub(super) fn updates(&self) -> usize {
+        self.listeners.voter_requests.updates.load(Ordering::Relaxed)
     }
 
     pub(super) fn enter_epoch(&mut self, leader: Option<Replica>) {
@@ -217,7 +239,16 @@ impl Others {
         what: &str,
         is_wanted: impl Fn(&Request) -> bool,
     ) -> Attempt<Request> {
-        let (deadline, mut why) = (Instant::now() + PROMPTLY, format!("it sent no {what}"));
+        self.next_within(PROMPTLY, what, is_wanted).await
+    }
+
+    pub(super) async fn next_within(
+        &mut self,
+        limit: Duration,
+        what: &str,
+        is_wanted: impl Fn(&Request) -> bool,
+    ) -> Attempt<Request> {
+        let (deadline, mut why) = (Instant::now() + limit, format!("it sent no {what}"));
         while let Ok(Some(received)) = timeout_at(deadline, self.listeners.received.recv()).await {
             match received {
                 Ok(request) if request.epoch == self.epoch && is_wanted(&request) => return Ok(request),

@@ -75,7 +75,7 @@ struct Epoch<'a> {
 }
 
 /// An entry that is missing confirms nothing.
-fn code_of<R: Request>(response: R::Response) -> i16 {
+pub(super) fn code_of<R: Request>(response: R::Response) -> i16 {
     R::part(response).map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(code, _)| code).0
 }
 

@@ -34,7 +34,7 @@ const IN_LOG: &str = "900000000012";
 const DISCARDED: &str = "900000000013";
 
 /// The parts of a snapshot end within its batches. No drawn limit is smaller.
-const PART: usize = 701;
+pub(super) const PART: usize = 701;
 
 /// So many records make a snapshot due, if the drawn threshold is small.
 pub(super) const PADDING: usize = 150;
@@ -225,7 +225,7 @@ impl Others {
     ) -> Attempt<Fetch> {
         let id = (self.epoch - 1, end);
         let bytes = self.cluster.snapshot(id.0, voters, more);
-        self.send_parts(fetch, id, bytes.chunks(PART), bytes.len()).await?;
+        self.send_parts(fetch, id, bytes.chunks(PART), bytes.len(), Duration::ZERO).await?;
         self.fetch_from(REPLACES, id, "a whole snapshot").await
     }
 }

@@ -76,6 +76,8 @@ impl Others {
         let what = format!("VotersRecord with {voters:?}");
         let mut addition =
             self.ask_until_appended(self.addition(), |it| it.error_code, &mut log, &what, is_added).await?;
+        let text = "added a voter without the directory id, the listeners or the kraft.version that it has";
+        require(USES_LAST_SET, log.has_voter(&self.new_entry()), text)?;
         let too_few = &all[..voters.len() / 2 - 1];
         self.fetch_in_vain(USES_LAST_SET, too_few, (before, log.end), &voters).await?;
         let text = "confirmed AddRaftVoter before a majority of the new voters had it";
@@ -84,6 +86,9 @@ impl Others {
         self.require_no_change(ONE_AT_A_TIME, log.end, "while its last change was not committed").await?;
         drop(early);
         self.commit_with(&all[all.len() - voters.len() / 2..], log.end).await?;
+        if !addition.await_confirmation("the change was committed").await? {
+            return Err(Miss::Late("it refused an AddRaftVoter that it had committed".to_owned()));
+        }
 
         let before = log.end;
         self.register_broker(&mut log).await?;
@@ -113,7 +118,7 @@ impl Others {
     }
 
     /// The node leads its real voters, which have all fetched its first record. Also returns where the log ended before that.
-    async fn begin_epoch(&mut self) -> Attempt<(LogEnd, Contents)> {
+    pub(super) async fn begin_epoch(&mut self) -> Attempt<(LogEnd, Contents)> {
         self.install(&[]).await?;
         let (tail, end) = self.elect().await?;
         self.commit_with(&self.cluster.followers.clone(), end).await.map(|()| (tail, Contents::after(end)))

@@ -69,7 +69,7 @@ impl Others {
         Voter { key, ..self.cluster.voters[self.place_of_last()].clone() }
     }
 
-    fn place_of_last(&self) -> usize {
+    pub(super) fn place_of_last(&self) -> usize {
         let last = self.cluster.followers.last().map(|it| it.id);
         self.cluster.voters.iter().position(|it| Some(it.key.id.0) == last).unwrap_or_default()
     }

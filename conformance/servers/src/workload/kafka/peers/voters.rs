@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
+use highwater_core::batch::ControlRecord;
+use highwater_core::quorum::ReplicaKey;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::FetchRequest;
 use highwater_wire::messages::fetch::response::PartitionData as Fetched;
@@ -10,21 +12,25 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::candidates::{ADOPTS_EPOCH, ASKS_FIRST, ONE_VOTE, PROMISES_NOTHING, STORES_EPOCH, STORES_VOTE};
+use super::contents::Contents;
 use super::followers::{COMMITS, PARKS, observer};
 use super::listeners::{Body, Request};
 use super::messages::{LogEnd, Replica, Reply};
 use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET, require};
 use super::{FAR, Halt};
+use crate::workload::scripts::sorted;
 use crate::workload::{Nemesis, Requirement};
 
 const COUNTS_OWN_EPOCH: Requirement = ("kraft/vote/4", "that a candidate counts only the votes of its epoch");
 const NEEDS_MAJORITY: Requirement =
     ("kraft/vote/5", "that a candidate leads once a majority has voted for it, and no sooner");
 const DESCRIBES_LOG: Requirement = ("kraft/vote/8", "that a vote request describes the candidate's log");
-const ANNOUNCES: Requirement =
+pub(super) const ANNOUNCES: Requirement =
     ("kraft/epoch/4", "that a leader sends BeginQuorumEpoch to each voter until it follows");
 const NAMES_SUCCESSORS: Requirement =
     ("kraft/epoch/5", "that a leader that resigns tells each voter, and names the most caught-up first");
+const RECORDS_ELECTION: Requirement =
+    ("kraft/commit/2", "that an epoch begins with a LeaderChange record of its leader, voters and votes");
 const COMMITS_OWN_EPOCH: Requirement =
     ("kraft/commit/1", "that a leader commits older records only with one of its own epoch");
 
@@ -176,6 +182,7 @@ impl Others {
     /// As in Figure 8 of the Raft paper, all voters get the tail of an earlier epoch first.
     async fn acknowledge(&mut self) -> Attempt {
         let (tail, end) = self.elect().await?;
+        self.require_leader_change(tail).await?;
         // It may have resigned by itself, but not in every attempt.
         let reply = self.ask(self.cluster.fetch(self.all()[0], self.epoch + 1, end)).await?;
         if (reply.code, reply.epoch) != (ErrorCode::UNKNOWN_LEADER_EPOCH.0, Some(self.epoch)) {
@@ -192,10 +199,32 @@ impl Others {
         self.commit(end).await
     }
 
+    async fn require_leader_change(&mut self, tail: LogEnd) -> Attempt {
+        let (mut log, own) = (Contents::after(tail), self.cluster.leader.id);
+        self.read_on(&mut log).await?;
+        let Some(ControlRecord::LeaderChange { leader, voters, granting, .. }) = log.control.first() else {
+            return Err(Miss::Late("it served no LeaderChange record".to_owned()));
+        };
+        let ids = |keys: &[ReplicaKey]| sorted(keys.iter().map(|it| it.id.0));
+        let with_own = |others: Vec<Replica>| sorted(others.iter().map(|it| it.id).chain([own]));
+        let found = (leader.0, ids(voters), ids(granting));
+        let expected = (own, with_own(self.all()), with_own(self.cluster.majority()));
+        require(
+            RECORDS_ELECTION,
+            found == expected,
+            format!("recorded the leader, voters and votes {found:?}, instead of {expected:?}"),
+        )
+    }
+
     /// A parked fetch outlasts those of other replicas. It ends with the leader's epoch, and then with a commit.
     async fn wait_at_end(&mut self) -> Attempt {
         for (is_deposed, event) in [(true, "its epoch ended"), (false, "it committed")] {
             let (tail, end) = self.elect().await?;
+            // If this one were parked, it would fail when the leader resigns.
+            let diverging = self.cluster.fetch(observer(1), self.epoch, (self.epoch, FAR));
+            self.tell(FetchRequest { max_wait_ms: LONG.as_millis() as i32, ..diverging })
+                .await
+                .map_err(|miss| miss.after("a log diverged"))?;
             let parked = self.park(observer(1), end);
             sleep(QUIET).await;
             self.fetch_as(self.all()[0], tail).await?;

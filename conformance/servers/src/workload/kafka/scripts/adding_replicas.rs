@@ -53,6 +53,11 @@ pub(super) async fn frozen_watermark(s: &mut Script) -> Step {
     })?;
     same("the batches for a follower", batch_counts(found), vec![(0, 2)])?;
     eventually!(s, "a follower's end", s.log_end(isolated).await?, 2);
+    for offset in [1, 2] {
+        s.node = Some(isolated);
+        let found = batch_counts(s.ok("a follower's uncommitted offset", s.fetch(offset)).await?);
+        same("the uncommitted batches that a follower gives a consumer", found, vec![(0, 0)])?;
+    }
 
     let mut fetch = FetchRequest { max_wait_ms: LONG_MS, min_bytes, ..s.fetch(1) };
     (fetch.topics[0].partitions[0].current_leader_epoch, reader.node) = (first, Some(spare));
@@ -159,6 +164,8 @@ pub(super) async fn repeated_move(s: &mut Script) -> Step {
     }
     s.gets("all replicas of a move", moving(s, &[new, old]), ErrorCode::INVALID_REPLICATION_FACTOR).await?;
     eventually!(s, "the replicas during a move", s.replicas().await?, vec![vec![new, old]]);
+    s.ok("a follower that diverges", s.follower_fetch((lagging, -1), 9, (-1, 0))).await?;
+    s.delete_in_vain("a follower whose start is unknown", 0).await?;
     s.ok("a move", s.reassign(None)).await?;
     s.gets("a cancelled move", s.reassign(None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS).await?;
     eventually!(s, "the replicas after a cancelled move", s.replicas().await?, vec![vec![old]]);

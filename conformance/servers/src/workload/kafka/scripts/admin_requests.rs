@@ -114,7 +114,7 @@ pub(super) async fn group_settings(s: &mut Script) -> Step {
         (HEARTBEAT, fastest, fastest - 1),
         (HEARTBEAT, session - 1, session),
     ];
-    let is_kafka_4_3 = s.is_kafka_4_3().await?;
+    let is_kafka_4_3 = s.is_kafka_4_3();
     let of_broker = if is_kafka_4_3 { OF_FILE } else { OF_DEFAULT };
     bounds.extend(is_kafka_4_3.then_some(("consumer.assignment.interval.ms", 0, -1)));
     for (key, valid, invalid) in bounds {

@@ -10,7 +10,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::script::Script;
-use super::topics::{OF_TOPIC, PREFERRED, TIMEOUT_MS, creating};
+use super::topics::{OF_TOPIC, PREFERRED, TIMEOUT_MS, UNCLEAN, creating};
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sorted};
 
@@ -240,4 +240,24 @@ pub(super) async fn listed_moves(s: &mut Script) -> Step {
         Some(&vec![third, lost])
     );
     same("the moves after the broker has returned", s.moves_among(None).await?, vec![])
+}
+
+/// An election among all partitions lists each topic, without the partitions that need none.
+/// It must not run beside scripts that keep a partition offline.
+pub(super) async fn cluster_election(s: &mut Script) -> Step {
+    s.attempt.rely_on_leader();
+    s.create_partitions(1).await?;
+    for node in s.client.nodes() {
+        s.node = Some(node);
+        let request = ElectLeadersRequest { topic_partitions: None, ..s.elect(UNCLEAN, 0) };
+        let found = s.whole("all partitions", request).await?;
+        let own = found.replica_election_results.iter().filter(|it| it.topic == s.name);
+        let counts = own.map(|it| it.partition_result.len()).collect();
+        same(
+            "the error, and the elections of a topic with a leader",
+            (found.error_code, counts),
+            (0, vec![0]),
+        )?;
+    }
+    Ok(())
 }

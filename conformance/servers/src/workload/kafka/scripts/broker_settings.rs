@@ -1,12 +1,11 @@
 //! Scripts for brokers that have restarted with [other settings](crate::workload::kafka::other_settings). None of them is a default.
 
-use std::time::Duration;
-
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::messages::{
     ConsumerGroupHeartbeatRequest, FetchRequest, JoinGroupRequest, MetadataRequest,
 };
 use highwater_wire::{ApiKey, ErrorCode};
+use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 
 use super::connections::interrupted;
@@ -14,10 +13,11 @@ use super::consumer_groups::Consumer;
 use super::frames::{frame, receive, send};
 use super::groups::Member;
 use super::records::batch_from;
-use super::script::{HOUR_MS, LONG_MS, Script};
+use super::script::{HOUR_MS, LONG_MS, Script, has_taken};
 use super::transactions::Producer;
 use crate::client::now;
 use crate::features::api_versions;
+use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::kafka::settings::{AUTO_CREATION, SESSION_SLOTS};
 use crate::workload::scripts::{End, Step, eventually, same, sleep_ms};
@@ -38,8 +38,8 @@ const IDLE: Setting = ("connections.max.idle.ms", "4000");
 const REBALANCE: Setting = ("auto.leader.rebalance.enable", "true");
 const REBALANCE_INTERVAL: Setting = ("leader.imbalance.check.interval.seconds", "2");
 
-/// A server's timers may be coarser than the suite's clock.
-const EARLY: Duration = Duration::from_millis(100);
+/// Well within [`IDLE`].
+const PAUSE_MS: i32 = 1000;
 
 /// A run has a cluster of each size.
 fn policy(nodes: usize) -> Setting {
@@ -55,18 +55,6 @@ pub(in crate::workload::kafka) fn other_settings(nodes: usize) -> Vec<Setting> {
 
 fn number((_, value): Setting) -> i32 {
     value.parse().expect("a number")
-}
-
-/// A slow machine only makes a wait longer.
-fn has_taken(step: &str, began: Instant, least_ms: i32) -> Step {
-    let passed = began.elapsed();
-    match passed + EARLY >= Duration::from_millis(least_ms.unsigned_abs().into()) {
-        true => Ok(()),
-        false => Err(End::Wrong {
-            step: step.to_owned(),
-            found: format!("{} ms, instead of at least {least_ms}", passed.as_millis()),
-        }),
-    }
 }
 
 /// An empty group waits for more members, and once more if one comes. A group with members does not (KIP-134).
@@ -198,20 +186,72 @@ pub(super) async fn session_slots(s: &mut Script) -> Step {
     s.create_partitions(1).await?;
     s.append(s.produce_one("k"), 0).await?;
     // Epoch 0 replaces a session, and -1 only closes it.
+    let mut session_id = 0;
     for closing in [0, -1] {
-        let mut session_id = 0;
         for session_epoch in [0, closing].repeat(number(SLOTS) as usize + 1) {
             let request = FetchRequest { session_id, session_epoch, ..s.fetch(0) };
             session_id = s.ok("a full fetch", request).await?.session_id;
             same("whether a full fetch gets a session", session_id != 0, session_epoch == 0)?;
         }
     }
-    Ok(())
+    // A follower's session may evict a consumer's.
+    if s.broker_ids().len() == 1 { fill_session_cache(s).await } else { Ok(()) }
+}
+
+/// A full cache declines new sessions, and keeps those that are younger than two minutes (KIP-227).
+async fn fill_session_cache(s: &mut Script) -> Step {
+    let (slots, mut ids, mut evicted) = (number(SLOTS) as usize, Vec::new(), 0);
+    s.attempt.set_deadline(100_000);
+    for _ in 0..slots + 10 {
+        ids.push(s.ok("a full fetch", FetchRequest { session_epoch: 0, ..s.fetch(0) }).await?.session_id);
+    }
+    ids.retain(|id| *id != 0);
+    // All are closed before the comparison, so that another attempt has room.
+    for &session_id in &ids {
+        let next = |session_epoch| FetchRequest { session_id, session_epoch, ..Default::default() };
+        evicted += usize::from(s.whole("a session in a full cache", next(1)).await?.error_code != 0);
+        s.ok("closing a session", next(-1)).await?;
+    }
+    same("the young sessions that were evicted", evicted, 0)?;
+    // Kafka divides the slots among shards, which need not fill evenly.
+    same("the sessions in a full cache", ids.len(), ids.len().clamp(slots / 2, slots))
+}
+
+/// A connection is idle from the last byte in either direction.
+pub(super) async fn idle_connections(s: &mut Script) -> Step {
+    s.needs_value(IDLE).await?;
+    let (reader, writer) = (s.fork(), s.fork());
+    tokio::try_join!(idle_beside_busy(s), idle_after_response(reader), idle_after_byte(writer)).map(drop)
+}
+
+async fn idle_after_response(mut s: Script) -> Step {
+    let node = s.client.any_node();
+    s.create_replicas(&[node], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let connection = s.client.connect(node).await.map_err(|it| interrupted(&s, it))?;
+    let (request, began) = (FetchRequest { max_wait_ms: PAUSE_MS, ..s.fetch(1) }, Instant::now());
+    s.ok("a fetch that waits", request).await?;
+    eventually!(s, "whether a connection is closed after its last response", connection.is_closed(), true);
+    has_taken("the life of a connection whose fetch has waited", began, PAUSE_MS + number(IDLE))
+}
+
+async fn idle_after_byte(mut s: Script) -> Step {
+    let (request, began) = (frame(ApiKey::ApiVersions.key(), 0, 7, &[]), Instant::now());
+    let mut stream = send(&mut s, &[&request[..5]]).await?;
+    sleep_ms(PAUSE_MS as u64).await;
+    let resumed = Instant::now();
+    let sent = stream.write_all(&request[5..6]).await.and(stream.flush().await);
+    sent.map_err(|error| interrupted(&s, Failure::Unsent(error.to_string())))?;
+    // The byte may have come too late.
+    if began.elapsed().as_millis() > (number(IDLE) - PAUSE_MS) as u128 {
+        s.attempt.disturb();
+    }
+    same("the response to a part of a request", receive(&mut stream, 3).await, vec![])?;
+    has_taken("the life of a connection after its last byte", resumed, number(IDLE))
 }
 
 /// A silent connection is closed, and an older one that is in use is not.
-pub(super) async fn idle_connections(s: &mut Script) -> Step {
-    s.needs_value(IDLE).await?;
+async fn idle_beside_busy(s: &mut Script) -> Step {
     let (node, mut fork, limit) = (s.client.any_node(), s.fork(), number(IDLE));
     s.disconnect();
     let (busy, began) = (s.client.connect(node).await.map_err(|it| interrupted(s, it))?, Instant::now());

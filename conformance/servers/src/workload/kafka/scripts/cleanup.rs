@@ -4,11 +4,11 @@ use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
 use highwater_conformance_history::operation::Node;
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::ProduceRequest;
+use highwater_wire::messages::{CreateTopicsRequest, ProduceRequest};
 
 use super::records::{FILLER, batch_from, batch_of};
 use super::script::{HOUR_MS, LONG_MS, Script, needs};
-use super::topics::SET;
+use super::topics::{SET, creating};
 use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::RETENTION_INTERVAL;
@@ -42,12 +42,16 @@ impl Script {
             Some(nodes) => self.create_replicas(nodes, &config).await,
             None => self.create(&config).await,
         };
-        match created {
-            Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG") => {
-                needs(false, "small segments")
-            }
-            result => result,
+        if matches!(&created, Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG")) {
+            needs(!self.refuses(&[SEGMENTS]).await? || self.refuses(&[]).await?, "small segments")?;
         }
+        created
+    }
+
+    /// Whether these settings alone are invalid for a new topic.
+    async fn refuses(&mut self, config: &[(&str, &str)]) -> Step<bool> {
+        let request = CreateTopicsRequest { validate_only: true, ..creating(self.topic(1, 1, config)) };
+        Ok(self.ask("fewer settings", request, ErrorCode::NONE).await?.0 == ErrorCode::INVALID_CONFIG)
     }
 
     /// Whether this node has had the time to write its checkpoints at each stop up to [`Stage::Restarted`].
@@ -60,6 +64,11 @@ impl Script {
     pub(super) async fn await_without_kill(&mut self, stage: Stage, node: Node) -> Step {
         self.await_stage(stage).await?;
         self.stops_cleanly(node).then_some(()).ok_or(End::NotDrawn("nodes that stop cleanly"))
+    }
+
+    /// Leaves the script out if the node that is cut off may crash before [`Stage::Rejoined`].
+    pub(super) fn needs_clean_rejoin(&self) -> Step {
+        if self.client.shared.context.has_crashes { Err(End::NotDrawn("clean restarts")) } else { Ok(()) }
     }
 
     /// Closes the active segment.

@@ -6,11 +6,12 @@ use highwater_conformance_history::kafka::{ALL, LATEST};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{FetchRequest, ProduceRequest};
 
-use super::records::{BY_NAME, batch_counts};
+use super::records::{BY_NAME, batch_counts, batch_of};
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
+use crate::client::now;
 use crate::workload::kafka::client::Failure;
-use crate::workload::scripts::{End, Step, eventually, same};
+use crate::workload::scripts::{End, Stage, Step, eventually, same};
 
 /// The end after a request that cannot be retried. It is no wrong response by itself.
 pub(super) fn interrupted(s: &Script, failure: impl Into<Failure>) -> End {
@@ -121,4 +122,22 @@ pub(super) async fn session_updates(s: &mut Script) -> Step {
         }
     }
     Ok(())
+}
+
+/// Requests give their share of `queued.max.request.bytes` back, also if they are refused and their connections stay open.
+pub(super) async fn large_requests(s: &mut Script) -> Step {
+    let node = s.client.any_node();
+    s.create_replicas(&[node], &[("max.message.bytes", "1000")]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    s.await_stage(Stage::Busy).await?;
+    // Four of these exceed the smaller limit that is drawn.
+    let request = s.produce(batch_of("k", &vec![now(); 4400]));
+    let mut producers = [(); 4].map(|()| s.fork());
+    let mut connections = Vec::new();
+    for producer in &mut producers {
+        connections.push(producer.client.connect(node).await.map_err(|it| interrupted(s, it))?);
+        producer.gets("a large batch", request.clone(), ErrorCode::MESSAGE_TOO_LARGE).await?;
+    }
+    let closed = connections.iter().filter(|it| it.is_closed()).count();
+    same("the connections that were closed after a large request", closed, 0)
 }

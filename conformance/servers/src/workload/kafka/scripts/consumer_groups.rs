@@ -297,7 +297,7 @@ pub(super) async fn reconciliation(s: &mut Script) -> Step {
     }
     s.settle(&mut [&mut first, &mut second, &mut third], &[2, 2, 2]).await?;
     same("whether the uniform assignor is sticky", first.owned.is_subset(&before.owned), true)?;
-    let is_current = s.is_kafka_4_3().await?;
+    let is_current = s.is_kafka_4_3();
     for partition in &before.owned {
         s.partition.index = partition.1;
         let code =

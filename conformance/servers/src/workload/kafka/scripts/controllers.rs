@@ -1,30 +1,35 @@
 //! A script for admin clients that bootstrap from the controllers, and so pass no broker (KIP-919).
 
 use highwater_conformance_history::operation::Node;
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::describe_quorum::response::PartitionData as Quorum;
 use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
 };
+use highwater_wire::{ApiKey, ErrorCode};
 
 use super::cluster::CONTROLLER;
 use super::requests::Request;
 use super::script::{LONG_MS, Script, needs, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, creating};
+use crate::features::api_versions;
 use crate::wire::describe_quorum;
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::topic_settings::describing;
-use crate::workload::scripts::{Stage, Step, eventually, sorted, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
 
 pub(super) const SETTING: &str = "flush.messages";
 
-/// A client of one controller's listener.
+/// A client of one listener.
 pub(super) struct Admin {
     s: Script,
     node: Node,
 }
 
 impl Admin {
+    pub(super) fn at_broker(s: &mut Script, node: Node) -> Self {
+        Self { s: s.fork(), node }
+    }
+
     /// NOT_CONTROLLER is the response under test, so nothing is retried.
     pub(super) async fn gets<R: Request>(
         &mut self,
@@ -72,6 +77,16 @@ impl Admin {
 
     async fn answer_without_changes(&mut self) -> Step {
         let (step, timeout_ms) = ("any controller", TIMEOUT_MS);
+        let apis = self.ok(step, api_versions()).await?.api_keys;
+        for (api, is_served) in [
+            (ApiKey::Vote, true),
+            (ApiKey::Produce, false),
+            (ApiKey::JoinGroup, false),
+            (ApiKey::DescribeClientQuotas, false),
+        ] {
+            let is_listed = apis.iter().any(|it| it.api_key == api.key());
+            same(&format!("whether a controller lists {api:?}"), is_listed, is_served)?;
+        }
         self.gets(step, DescribeClusterRequest::default(), ErrorCode::MISMATCHED_ENDPOINT_TYPE).await?;
         self.ok(step, AlterPartitionReassignmentsRequest { timeout_ms, ..Default::default() }).await?;
         self.ok(step, ListPartitionReassignmentsRequest { timeout_ms, topics: None }).await.map(drop)

@@ -15,7 +15,7 @@ use super::requests::Request;
 use super::script::{Script, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNKNOWN_BROKER, creating};
 use crate::wire::describe_quorum;
-use crate::workload::scripts::{End, Step, eventually, same, wrong};
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, wrong};
 
 /// `User:ANONYMOUS`, as Kafka's default principal builder writes it.
 const PRINCIPAL: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
@@ -78,6 +78,38 @@ pub(super) async fn envelopes(s: &mut Script) -> Step {
     s.until("a deleted topic", s.metadata(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await
 }
 
+/// A broker hides a change of controllers from its clients, and the deposed controller refuses an envelope that it has begun.
+/// What the broker forwards has the same result however often it arrives.
+pub(super) async fn forwarded_failover(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    s.create_replicas(&[spare], &[]).await?;
+    let (quorum, mut deposed, _) = s.controllers().await?;
+    let mut unknown = s.delete_topic();
+    unknown.topics[0].topic_id = Uuid(!s.partition.id.0);
+
+    s.await_stage(Stage::Isolated).await?;
+    // A request may time out after that.
+    s.attempt.set_deadline(TIMEOUT_MS as u64 / 2);
+    if quorum.leader_id != s.id_of(isolated) {
+        s.attempt.disturb();
+    }
+    let (step, mut admins) = ("a change of controllers", [(); 6].map(|()| Admin::at_broker(s, spare)));
+    let [creator, extender, deleter, changer, elector, mover] = &mut admins;
+    let extension = envelope(&s.extend(2, Some(vec![s.id_of(spare)])), 3)?;
+    tokio::try_join!(
+        deposed.gets(step, extension, ErrorCode::NOT_CONTROLLER),
+        creator.gets(step, creating(s.topic(1, 1, &[])), ErrorCode::TOPIC_ALREADY_EXISTS),
+        extender.gets(step, s.extend(1, None), ErrorCode::INVALID_PARTITIONS),
+        deleter.gets(step, unknown, ErrorCode::UNKNOWN_TOPIC_ID),
+        changer.ok(step, s.alter(SET, SETTING, "7")),
+        elector.gets(step, s.elect(PREFERRED, 9), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        mover.gets(step, s.reassign(None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS),
+    )?;
+    s.attempt.end_deadline();
+    eventually!(s, "a setting from the next controller", changer.setting().await?, Some("7".to_owned()));
+    Ok(())
+}
+
 /// All are about a voter that does not exist, so none can harm the quorum.
 pub(super) async fn refused_voters(s: &mut Script) -> Step {
     let cluster_id = Some(s.ok("the brokers", DescribeClusterRequest::default()).await?.cluster_id);
@@ -124,7 +156,11 @@ pub(super) async fn refused_voters(s: &mut Script) -> Step {
         admin.gets(step, remove.clone(), code).await?;
     }
     active.gets("no supported kraft.version", update(epoch, -1), ErrorCode::INVALID_REQUEST).await?;
+    active.gets("no listener", add, ErrorCode::INVALID_REQUEST).await?;
     let is_static = quorum.current_voters.iter().all(|it| it.replica_directory_id == Uuid::ZERO);
     let code = if is_static { ErrorCode::UNSUPPORTED_VERSION } else { ErrorCode::VOTER_NOT_FOUND };
+    for node in s.client.nodes() {
+        Admin::at_broker(s, node).gets("an unknown voter at a broker", remove.clone(), code).await?;
+    }
     active.gets("an unknown voter", remove, code).await.map(drop)
 }

@@ -184,6 +184,8 @@ pub(super) async fn diverging_followers(s: &mut Script) -> Step {
     s.move_to(&[spare, lagging]).await?;
     s.append(s.produce_one("a"), 0).await?;
     let epoch = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    let found = s.ok("an epoch before all records", s.end_of(0, -1)).await?;
+    same("an epoch before all records, and its end", (found.leader_epoch, found.end_offset), (0, 0))?;
     s.await_stage(Stage::Lagging).await?;
     for (offset, last, expected) in [(1, 0, (0, 0)), (5, 0, (0, 0)), (2, epoch, (epoch, 1))] {
         let found = s

@@ -1,19 +1,23 @@
-//! A script about what a broker does with bytes that are no request of a version that it serves.
+//! Scripts that write their own frames: invalid ones, those of APIs that no client here has, and the last of a connection.
 
 use std::io;
 
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
 use highwater_net::TcpStream;
-use highwater_wire::{ApiKey, ErrorCode};
+use highwater_wire::codec::Input;
+use highwater_wire::frame::Frame;
+use highwater_wire::messages::ProduceRequest;
+use highwater_wire::{ApiKey, DecodeError, ErrorCode};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::connections::interrupted;
-use super::script::Script;
+use super::records::BY_NAME;
+use super::script::{Script, needs};
 use super::topics::UNKNOWN_BROKER;
 use crate::workload::Context;
 use crate::workload::kafka::client::Failure;
-use crate::workload::scripts::{Step, same, sleep_ms};
+use crate::workload::scripts::{End, Step, eventually, same, sleep_ms, wrong};
 
 /// Far more than a response to ApiVersions.
 const RESPONSE_BYTES_MAX: u32 = 1 << 16;
@@ -25,12 +29,18 @@ pub(super) fn frame(key: i16, version: i16, correlation: i32, rest: &[u8]) -> Ve
     [&(request.len() as u32).to_be_bytes()[..], &request].concat()
 }
 
-/// The start of the next response, in 16-bit numbers. It is empty if the connection ends instead.
-pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16> {
+/// The next response. It is empty if the connection ends instead.
+async fn receive_bytes(stream: &mut (impl AsyncRead + Unpin)) -> Vec<u8> {
     let mut bytes = vec![0; stream.read_u32().await.unwrap_or(0).min(RESPONSE_BYTES_MAX) as usize];
     if stream.read_exact(&mut bytes).await.is_err() {
         bytes.clear();
     }
+    bytes
+}
+
+/// The start of what [`receive_bytes`] gives, in 16-bit numbers.
+pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16> {
+    let bytes = receive_bytes(stream).await;
     bytes.chunks_exact(2).take(count).map(|pair| i16::from_be_bytes([pair[0], pair[1]])).collect()
 }
 
@@ -90,4 +100,104 @@ pub(super) async fn invalid_frames(s: &mut Script) -> Step {
     let refusal = vec![0, 6, ErrorCode::UNSUPPORTED_VERSION.0, 0, 1, versions, 0];
     same("the response to an unknown version of ApiVersions", receive(&mut stream, 7).await, refusal)?;
     same("the response to a known version after it", receive(&mut stream, 3).await, vec![0, 7, 0])
+}
+
+/// The correlation ids count from 1.
+fn pipeline(s: &Script, writes: impl IntoIterator<Item = ProduceRequest>) -> Step<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for (correlation, request) in (1..).zip(writes) {
+        let frame = Frame::request(&request, BY_NAME, correlation, Some(s.name.clone()));
+        bytes.extend(frame.map_err(|error| End::Unsupported(error.to_string()))?.to_bytes());
+    }
+    Ok(bytes)
+}
+
+/// A refused write with acks=0 closes its connection, but only after the response to the write before it.
+pub(super) async fn last_response(s: &mut Script) -> Step {
+    let node = s.client.any_node();
+    s.attempt.rely_on_leader();
+    s.create_replicas(&[node], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let mut refused = ProduceRequest { acks: 0, ..s.produce_one("k") };
+    refused.topic_data[0].partition_data[0].index = 1;
+    let bytes = pipeline(s, [s.produce_one("k"), refused])?;
+    s.attempt.note_wait("the end of a connection after a refused write".to_owned())?;
+    let exchange = async {
+        let mut stream = connect(&s.client.shared.context, node).await?;
+        stream.write_all(&bytes).await?;
+        Ok::<_, io::Error>([receive(&mut stream, 2).await, receive(&mut stream, 2).await])
+    };
+    let ids = exchange.await.map_err(|error| interrupted(s, Failure::Unsent(error.to_string())))?;
+    same("the correlation ids before a refusal with acks=0 closes the connection", ids, [vec![0, 1], vec![]])
+}
+
+/// A producer with acks=0 closes its side right after its last write. The broker appends them all, and closes its own.
+pub(super) async fn last_writes(s: &mut Script) -> Step {
+    let node = s.client.any_node();
+    s.attempt.rely_on_leader();
+    s.create_replicas(&[node], &[]).await?;
+    s.append(s.produce_one("0"), 0).await?;
+    let keys = Vec::from_iter((0..60).map(|key| key.to_string()));
+    let bytes = pipeline(s, keys[1..].iter().map(|key| ProduceRequest { acks: 0, ..s.produce_one(key) }))?;
+    s.attempt.note_wait("the end of a connection that its client has closed".to_owned())?;
+    let exchange = async {
+        let mut stream = connect(&s.client.shared.context, node).await?;
+        stream.write_all(&bytes).await?;
+        stream.shutdown().await?;
+        Ok::<_, io::Error>(receive(&mut stream, 3).await)
+    };
+    let response = exchange.await.map_err(|error| interrupted(s, Failure::Unsent(error.to_string())))?;
+    same("the response to writes with acks=0", response, vec![])?;
+    eventually!(s, "the records of a producer that has gone", s.keys(false).await?, keys.join(" "));
+    Ok(())
+}
+
+/// The error of a group's heartbeat, and how many bytes follow its message and member id.
+fn heartbeat_result(body: &[u8]) -> Result<(ErrorCode, usize), DecodeError> {
+    let mut input = Input::new(body.to_vec().into());
+    let code = input.take(size_of::<i16>())?;
+    for _ in 0..2 {
+        let length = input.varint()?.saturating_sub(1);
+        input.take(length as usize)?;
+    }
+    Ok((ErrorCode(i16::from_be_bytes([code[0], code[1]])), input.left()))
+}
+
+/// A heartbeat without a group or member gets a whole refusal, whether or not such groups are enabled.
+/// `fields` follow the two ids, and the response has `fixed_bytes` after its strings.
+async fn refuse_heartbeat(
+    s: &mut Script,
+    (api, key, version): (&'static str, i16, i16),
+    fields: &[u8],
+    fixed_bytes: usize,
+) -> Step {
+    needs(s.advertised().await?.has(key, version), api)?;
+    s.attempt.note_wait(format!("{api}: no response"))?;
+    let rest = [&[0, 1, 1], fields, &[0]].concat();
+    let mut stream = send(s, &[&frame(key, version, 7, &rest), &frame(key, 999, 8, &rest)]).await?;
+    let response = receive_bytes(&mut stream).await;
+    // The correlation id, no tagged fields, and no throttle time.
+    let header = [0, 0, 0, 7, 0, 0, 0, 0, 0];
+    same(&format!("the header of a response to {api}"), response.get(..header.len()), Some(&header[..]))?;
+    let (code, left) =
+        heartbeat_result(&response[header.len()..]).map_err(|error| wrong(api, &error, &"a response"))?;
+    if code != ErrorCode::UNSUPPORTED_VERSION {
+        same(&format!("the error of {api}"), code, ErrorCode::INVALID_REQUEST)?;
+    }
+    same(&format!("the bytes after the member id in a response to {api}"), left, fixed_bytes)?;
+    same(&format!("the response to an unknown version of {api}"), receive(&mut stream, 3).await, vec![])
+}
+
+/// The client of a share group can read why it is refused (KIP-932).
+pub(super) async fn share_heartbeat(s: &mut Script) -> Step {
+    // Epoch 0, no rack and no topics. The response has two numbers, no assignment and no tagged fields.
+    refuse_heartbeat(s, ("ShareGroupHeartbeat", 76, 1), &[0; 6], 2 * 4 + 2).await
+}
+
+/// So can that of a streams group (KIP-1071).
+pub(super) async fn streams_heartbeat(s: &mut Script) -> Step {
+    const NO_STRUCTURE: &[u8] = &[0xff];
+    // All is 0 or null. The response has five numbers, five lists without entries, and no tagged fields.
+    let fields = [&[0; 14], NO_STRUCTURE, &[0; 4], NO_STRUCTURE, &[0; 4]].concat();
+    refuse_heartbeat(s, ("StreamsGroupHeartbeat", 88, 0), &fields, 5 * 4 + 6).await
 }

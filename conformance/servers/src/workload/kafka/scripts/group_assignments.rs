@@ -30,7 +30,7 @@ async fn rejoin(s: &mut Script, classic: &mut Member, count: usize) -> Step {
 
 /// Within `consumer.assignment.interval.ms` members follow the last target, except where they unsubscribe.
 pub(super) async fn delayed_target(s: &mut Script) -> Step {
-    needs(s.is_kafka_4_3().await?, "assignment intervals")?;
+    needs(s.is_kafka_4_3(), "assignment intervals")?;
     s.create_consumer_group(2).await?;
     let [mut owner, mut new] = ["a", "b"].map(|id| Consumer::new(s, id));
     s.attempt.set_deadline(LONGEST_INTERVAL_MS.into());
@@ -66,7 +66,7 @@ pub(super) async fn group_epochs(s: &mut Script) -> Step {
         member.send(s, request).await?;
         same(&format!("the group epoch after {step}"), s.describe_consumers().await?.group_epoch, expected)
     }
-    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3(), "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
     let [mut a, mut b, mut idle] = ["a", "b", "idle"].map(|id| Consumer::new(s, id));
     for (member, pattern) in [(&mut a, Some(&s.name)), (&mut b, Some(&s.name)), (&mut idle, None)] {
@@ -133,9 +133,10 @@ pub(super) async fn awaited_partitions(s: &mut Script) -> Step {
 
 /// A static successor with the same subscription changes a stable group's protocol without a rebalance.
 pub(super) async fn converting_successors(s: &mut Script) -> Step {
-    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3(), "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
-    let (mut first, mut idle) = (classic_reader(s, "instance", &s.name), classic_reader(s, "idle", "absent"));
+    // Both subscribe, so any new target would take a partition from the first.
+    let [mut first, mut idle] = ["instance", "idle"].map(|instance| classic_reader(s, instance, &s.name));
     // Version 3 with a missing topic and null user data. The leader leaves the other member out.
     let base = consumer_protocol(&[&s.name, "absent"], Some(&[0, 1]));
     first.assignment = [&[0, 3], &base[2..base.len() - 4], &[255; 4]].concat().into();
@@ -149,7 +150,8 @@ pub(super) async fn converting_successors(s: &mut Script) -> Step {
         new.join.instance_id = Some("instance".into());
         same("the partitions and epoch after an upgrade", (new.beat(s).await?, new.epoch), (2, generation))?;
         let group = s.describe_consumers().await?;
-        same("an upgraded group", (&*group.group_state, group.group_epoch), ("Stable", generation))?;
+        let found = (&*group.group_state, group.group_epoch, group.assignment_epoch);
+        same("an upgraded group", found, ("Stable", generation, generation))?;
         s.ok("the other member of an upgraded group", idle.heartbeat()).await?;
         let mut classic = classic_reader(s, "instance", &s.name);
         same("the generation after a downgrade", classic.join(s).await?.generation_id, generation)?;

@@ -4,13 +4,16 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteGroupsRequest, OffsetCommitRequest, SyncGroupRequest};
 
 use super::consumer_groups::Consumer;
-use super::group_codes::NOT_FOUND;
+use super::group_codes::{NOT_FOUND, REJOIN};
 use super::groups::Member;
 use super::offsets::WITH_RETENTION;
 use super::script::Script;
 use crate::application::consumer_protocol;
 use crate::workload::kafka::consumer_members::LEAVE;
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
+
+/// A little more than the nodes' `offsets.retention.check.interval.ms`.
+const EXPIRY_CHECK_MS: u64 = 2200;
 
 /// What a group has had, in this order. All have left.
 #[derive(Clone, Copy)]
@@ -158,6 +161,24 @@ pub(super) async fn reused_groups(s: &mut Script) -> Step {
     same("the first generation under an old name", member.join(&mut classic).await?.generation_id, 1)
 }
 
+/// No offset expires during a classic rebalance, since the next subscriptions are not known yet.
+async fn outlast_rebalance(mut s: Script) -> Step {
+    let [mut leader, mut follower] = [(); 2].map(|()| {
+        let mut member = Member::new(&s, None);
+        member.join.protocols[0].metadata = consumer_protocol(&["absent"], None);
+        member
+    });
+    leader.join_alone(&mut s).await?;
+    leader.join_with(&mut s, &mut follower, 0).await?;
+    s.ok("a follower", follower.leave()).await?;
+    s.version = Some(WITH_RETENTION);
+    s.ok("a retention time", OffsetCommitRequest { retention_time_ms: 1, ..leader.commit(&s) }).await?;
+    sleep_ms(EXPIRY_CHECK_MS).await;
+    let offsets = s.offsets().await?;
+    s.gets("a rebalance that goes on", leader.heartbeat(), REJOIN).await?;
+    same("an offset whose retention ended during a rebalance", offsets, vec![1])
+}
+
 /// What has expired stays gone where it would not expire again: beside a member that subscribes to its topic, or a new offset.
 pub(super) async fn expired_groups(s: &mut Script) -> Step {
     s.create_group(2).await?;
@@ -167,6 +188,7 @@ pub(super) async fn expired_groups(s: &mut Script) -> Step {
         let request = OffsetCommitRequest { retention_time_ms: 1, ..group.commit_each(offsets) };
         group.ok("a retention time", request).await?;
     }
+    outlast_rebalance(s.other_group("rebalancing").await?).await?;
     eventually!(s, "the offsets beside one that expires", s.offsets().await?, vec![1]);
     Member::new(s, None).join_alone(s).await?;
     reused.until("a group whose offsets have expired", reused.describe_group(), NOT_FOUND).await?;

@@ -8,10 +8,11 @@ use super::group_codes::REJOIN;
 use super::groups::{Member, SHORT_MS};
 use super::requests::Request;
 use super::script::Script;
+use super::session_transitions;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms};
 
-fn with_short_session(s: &Script, instance: Option<&str>) -> Member {
+pub(super) fn with_short_session(s: &Script, instance: Option<&str>) -> Member {
     let mut member = Member::new(s, instance);
     member.join.session_timeout_ms = SHORT_MS.into();
     member
@@ -27,7 +28,7 @@ impl Script {
     }
 
     /// Repeats a request for longer than a short timeout.
-    async fn renew<R: Request>(
+    pub(super) async fn renew<R: Request>(
         &mut self,
         step: &str,
         mut renewed: Instant,
@@ -182,6 +183,7 @@ pub(super) async fn silent_consumers(s: &mut Script) -> Step {
         never_rejoins(&mut b),
         never_revokes(&mut c),
         is_upgraded(&mut d),
+        session_transitions::removals(s.fork()),
         is_downgraded(s)
     )?;
     abandoned.await_stage(Stage::Rejoined).await?;
@@ -213,6 +215,7 @@ pub(super) async fn renewed_sessions(s: &mut Script) -> Step {
         group.await_coordinator(Stage::Rejoined).await?;
     }
     let (mut joining, mut syncing) = (b.fork(), c.fork());
+    let renewals = session_transitions::renewals(s.fork());
     let commits = async {
         let began = Instant::now();
         let joined = committer.join_alone(&mut a).await;
@@ -258,7 +261,7 @@ pub(super) async fn renewed_sessions(s: &mut Script) -> Step {
         s.timely(began, joined)?;
         s.renew("a classic member that has rejoined", began, classic.heartbeat(), ErrorCode::NONE).await
     };
-    tokio::try_join!(commits, is_slow, waits, rejoins).map(drop)
+    tokio::try_join!(commits, is_slow, waits, rejoins, renewals).map(drop)
 }
 
 /// A member that sends heartbeats has its whole rebalance timeout to assign, sync, rejoin or revoke, however short its session is.

@@ -10,6 +10,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str};
 
+use super::offsets::WITH_RETENTION;
 use super::script::{LONG_MS, Script};
 use crate::application::{PROTOCOL_TYPE, consumer_protocol};
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
@@ -532,6 +533,9 @@ pub(super) async fn other_protocol(s: &mut Script) -> Step {
         ..first.sync(&[])
     };
     s.ok("the leader", sync).await?;
+    s.version = Some(WITH_RETENTION);
+    let commit = OffsetCommitRequest { retention_time_ms: 1, group_instance_id: None, ..first.commit(s) };
+    s.ok("a retention time", commit).await?;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
         s.gets("a group of other clients", s.delete_offset(), ErrorCode::NON_EMPTY_GROUP).await?;
@@ -541,6 +545,8 @@ pub(super) async fn other_protocol(s: &mut Script) -> Step {
             s.gets("a group of other clients", s.first_heartbeat(), ErrorCode::GROUP_ID_NOT_FOUND).await?;
         }
     }
+    same("an old offset that other clients may read", s.offsets().await?, vec![1])?;
+    s.ok("an offset that keeps the empty group", first.commit(s)).await?;
     let mut all = first.leave();
     all.members.extend(
         [third.leave(), Member::new(s, Some("stranger")).leave(), second.leave()]

@@ -9,7 +9,15 @@ use super::records::{batch_from, batch_of, compressed, decode};
 use super::script::{HOUR_MS, Script};
 use crate::client::now;
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
+
+/// Only a full index ends a segment, and retention then deletes it.
+const SMALL_INDEXES: [(&str, &str); 4] = [
+    (SEGMENTS.0, "100000"),
+    ("index.interval.bytes", "1"),
+    ("segment.index.bytes", "48"),
+    ("retention.bytes", "1"),
+];
 
 /// A record's offset and timestamp.
 pub(super) type Stamped = (i64, i64);
@@ -68,13 +76,7 @@ pub(super) async fn sparse_indexes(s: &mut Script) -> Step {
 /// A segment rolls once either index is full. Retention shows where.
 pub(super) async fn full_indexes(s: &mut Script) -> Step {
     let (base, nodes) = (now(), s.client.shared.context.nodes());
-    let config = [
-        (SEGMENTS.0, "100000"),
-        ("index.interval.bytes", "1"),
-        ("segment.index.bytes", "48"),
-        ("retention.bytes", "1"),
-    ];
-    s.create_segmented_on(Some(&nodes[..1]), &config).await?;
+    s.create_segmented_on(Some(&nodes[..1]), &SMALL_INDEXES).await?;
     for offset in 0..6 {
         s.append(s.produce(batch_of("k", &[base + offset])), offset).await?;
     }
@@ -124,9 +126,7 @@ pub(super) async fn compacted_times(s: &mut Script) -> Step {
 pub(super) async fn truncated_times(s: &mut Script) -> Step {
     let (Roles { isolated, spare, .. }, time) = (s.attempt.roles()?, now());
     // After a crash, Kafka may miss a record in a lookup by time.
-    if s.client.shared.context.has_crashes {
-        return Err(End::NotDrawn("clean restarts"));
-    }
+    s.needs_clean_rejoin()?;
     s.create_replicas(&[isolated, spare], &[(MIN_ISR, "1"), ("index.interval.bytes", "1")]).await?;
     s.append(s.produce(batch_of("k", &[time])), 0).await?;
     s.await_isr(&[isolated, spare]).await?;
@@ -141,4 +141,25 @@ pub(super) async fn truncated_times(s: &mut Script) -> Step {
     s.await_stage(Stage::Rejoined).await?;
     s.move_to(&[isolated, spare]).await?;
     same("the first record after a truncated tail", s.offset(time + 2).await?, 1)
+}
+
+/// Both indexes of the active segment go on growing after a restart, so each still fills. Equal times add no time entries.
+pub(super) async fn reopened_indexes(s: &mut Script) -> Step {
+    let (base, nodes) = (now(), s.client.shared.context.nodes());
+    let mut logs = [(s.other("times"), 1, 6), (s.other("offsets"), 0, 10)];
+    for (s, ..) in &mut logs {
+        s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &SMALL_INDEXES).await?;
+    }
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        for (s, step_ms, end) in &mut logs {
+            s.await_stage(stage).await?;
+            for offset in if stage == Stage::Healthy { 0..2 } else { 2..*end } {
+                s.append(s.produce(batch_of("k", &[base + *step_ms * offset])), offset).await?;
+            }
+        }
+    }
+    for (s, ..) in &mut logs {
+        eventually!(s, "whether an index fills after a restart", s.offset(EARLIEST).await? > 0, true);
+    }
+    Ok(())
 }

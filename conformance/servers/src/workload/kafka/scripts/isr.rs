@@ -8,9 +8,10 @@ use highwater_wire::messages::describe_topic_partitions::response::DescribeTopic
 use highwater_wire::messages::{
     DeleteRecordsRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
 };
+use tokio::time::Instant;
 
 use super::records::{DEBUGGING, batch_of};
-use super::script::{HOUR_MS, LONG_MS, Script, needs};
+use super::script::{HOUR_MS, LONG_MS, Script, has_taken, needs};
 use super::topics::{PREFERRED, SET, UNCLEAN};
 use crate::client::now;
 use crate::workload::kafka::UNCLEAN_INTERVAL;
@@ -204,7 +205,14 @@ pub(super) async fn produce_timeouts(s: &mut Script) -> Step {
             result = clock => result,
         }
     };
-    let codes = <[_; 2]>::from(tokio::try_join!(timed, second.once(spare, long, LONG_MS))?);
+    let patient = async {
+        let (began, response) = (Instant::now(), second.once(spare, long, LONG_MS).await?);
+        if matches!(response, Some((ErrorCode::REQUEST_TIMED_OUT, _))) {
+            has_taken("the wait of a write beside one with a shorter timeout", began, PAST_LAG_MS)?;
+        }
+        Ok(response)
+    };
+    let codes = <[_; 2]>::from(tokio::try_join!(timed, patient)?);
     let count = |code| codes.iter().flatten().filter(|it| it.0 == code).count() as i64;
     same("the writes that one replica of two confirms", count(ErrorCode::NONE), 0)?;
     same(

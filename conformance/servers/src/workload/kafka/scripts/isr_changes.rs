@@ -8,11 +8,11 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
 use tokio::time::Instant;
 
-use super::script::{LONG_MS, Script};
+use super::script::{LONG_MS, Script, has_taken};
 use super::topics::SET;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::own_rule::OwnRule;
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms};
 
 /// Time for a write to succeed wrongly.
 const SHORT_MS: i32 = 80;
@@ -116,16 +116,22 @@ async fn join_from_behind(s: &mut Script, follower: Node) -> Step {
     Ok(())
 }
 
-/// A follower almost joins the ISR, and falls silent. The high watermark does not wait for it forever.
+/// A follower almost joins the ISR, and falls silent. The high watermark waits for it, but not forever.
 pub(super) async fn abandoned_join(s: &mut Script) -> Step {
     let Roles { lagging, spare, .. } = s.attempt.roles()?;
     s.create_in_sync(&[spare], "1").await?;
     s.append(s.produce_one("a"), 1).await?;
     s.await_stage(Stage::Lagging).await?;
     s.add_follower([spare, lagging]).await?;
+    let began = Instant::now();
     s.fetch_as(lagging, 1).await?;
-    s.append(s.produce_one("b"), 2).await?;
+    let code = s.write_once(spare, WITHIN_LAG_MS).await?;
+    same("a write beside a follower that has never caught up", code, Some(ErrorCode::NONE))?;
     s.fetch_as(lagging, 2).await?;
+    let code = s.write_once(spare, SHORT_MS).await?;
+    if began.elapsed().as_millis() < WITHIN_LAG_MS as u128 {
+        same("a write that a joining follower lacks", code, Some(ErrorCode::REQUEST_TIMED_OUT))?;
+    }
     // Kafka looks at the high watermark again only with the next write.
     eventually!(
         s,
@@ -133,6 +139,10 @@ pub(super) async fn abandoned_join(s: &mut Script) -> Step {
         s.write_once(spare, SHORT_MS).await?,
         Some(ErrorCode::NONE)
     );
+    let (end, unregistered) = (s.log_end(spare).await?, (lagging, i64::from(i32::MAX)));
+    s.ok("a later broker epoch", s.follower_fetch(unregistered, end, (0, 0))).await?;
+    let code = s.write_once(spare, WITHIN_LAG_MS).await?;
+    same("a write after a fetch with an unregistered broker epoch", code, Some(ErrorCode::NONE))?;
     s.ok("a move whose replica has not reached the high watermark", s.reassign(None)).await
 }
 
@@ -203,5 +213,27 @@ async fn fail_fetch(s: &mut Script, [leader, follower]: [Node; 2], error: &str) 
         },
         "k a".to_owned()
     );
+    Ok(())
+}
+
+/// A follower waits for `replica.fetch.backoff.ms` after a partition's error. New metadata may end a few of its waits early.
+pub(super) async fn fetch_backoff(s: &mut Script) -> Step {
+    const BACKOFF_MS: i32 = 1000;
+    const ERRORS: usize = 6;
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    s.needs_value(("replica.fetch.backoff.ms", &BACKOFF_MS.to_string())).await?;
+    s.create_in_sync(&[spare, isolated], "1").await?;
+    s.await_stage(Stage::Lagging).await?;
+    let (began, failure) = (Instant::now(), s.fetch_failure("NOT_LEADER_OR_FOLLOWER"));
+    let first = s.attempt.add_rule(&failure.replacen(" all ", &format!(" next {ERRORS} "), 1))?;
+    let further = s.attempt.add_rule(&failure)?;
+    s.append_uncommitted("a", 1).await?;
+    if !first.matches().await {
+        return Err(End::NotDrawn("prompt responses"));
+    }
+    sleep_ms(BACKOFF_MS as u64 / 2).await;
+    if further.has_matched() {
+        has_taken(&format!("the time for {ERRORS} retries of a follower"), began, 2 * BACKOFF_MS)?;
+    }
     Ok(())
 }

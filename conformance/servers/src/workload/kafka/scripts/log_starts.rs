@@ -3,6 +3,7 @@
 use highwater_conformance_history::kafka::{EARLIEST, LATEST};
 use highwater_core::batch::Codec;
 use highwater_wire::ErrorCode;
+use highwater_wire::messages::FetchRequest;
 
 use super::cleanup::SEGMENTS;
 use super::records::{batch_from, batch_of, compressed};
@@ -10,7 +11,7 @@ use super::script::{LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, eventually, same};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 /// The start moves record by record. There is one replica, since a follower of Kafka 4.3.1 may stop within a batch.
 pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
@@ -136,6 +137,52 @@ pub(super) async fn copied_start(s: &mut Script) -> Step {
         }
         for (is_committed, keys) in [(false, "aborted aborted a"), (true, "a")] {
             same("a copy's keys", s.keys_from(2, 1, is_committed).await?.as_str(), keys)?;
+        }
+    }
+    Ok(())
+}
+
+/// The last marker is in the active segment, or in a closed one.
+pub(super) async fn active_aborts(s: &mut Script) -> Step {
+    indexed_aborts(s, false).await
+}
+
+pub(super) async fn closed_aborts(s: &mut Script) -> Step {
+    indexed_aborts(s, true).await
+}
+
+/// Aborted transactions lose their first records. Only the transaction indexes then have their first offsets, which a
+/// clean stop keeps.
+async fn indexed_aborts(s: &mut Script, is_closed: bool) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let (node, mut writers, mut expected) = (nodes[nodes.len() - 1], Vec::new(), Vec::new());
+    s.create_segmented_on(Some(&[node]), &[]).await?;
+    for name in ["a", "b", "c"] {
+        let mut own = s.other(name);
+        let mut producer = Producer::newest(&mut own).await?;
+        expected.push((producer.write(&mut own, "deleted").await?, producer.id));
+        writers.push((own, producer));
+    }
+    s.roll().await?;
+    let start = s.offset(LATEST).await?;
+    for ((own, producer), rolls) in writers.iter_mut().zip([false, true, is_closed]) {
+        producer.write(own, "aborted").await?;
+        producer.end(own, false).await?;
+        own.await_state("CompleteAbort").await?;
+        if rolls {
+            s.roll().await?;
+        }
+    }
+    s.ok("the first records of transactions", s.delete_records(start)).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        s.await_stable().await?;
+        same("the committed keys", s.keys_from(start, 1, true).await?.as_str(), "")?;
+        if stage == Stage::Healthy || s.stops_cleanly(node) {
+            let data = s.read("the log start", FetchRequest { isolation_level: 1, ..s.fetch(start) }).await?;
+            let found =
+                data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, it.producer_id));
+            same("the aborted transactions that begin before the log start", &sorted(found), &expected)?;
         }
     }
     Ok(())

@@ -12,8 +12,11 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::script::{Script, needs};
+use super::requests::Request;
+use super::script::{LONG_MS, Script, needs, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNCLEAN, UNKNOWN_BROKER, creating};
+use crate::workload::kafka::admin::TOPIC;
+use crate::workload::kafka::topic_settings::describing;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
 
@@ -313,4 +316,29 @@ pub(super) async fn crashed_replica(s: &mut Script) -> Step {
         leader == Some(lost) || eligible.contains(&lost),
         false,
     )
+}
+
+/// A starting broker responds only once it knows what has happened in its absence.
+pub(super) async fn starting_broker(s: &mut Script) -> Step {
+    let ([_, next, _], lost) = (s.await_loss().await?, s.attempt.lost()?);
+    s.begin_topic(s.assigned_topic(vec![vec![next]])).await?;
+    s.await_stage(Stage::Returned).await?;
+    let _rule =
+        s.attempt.add_rule(&format!("delay 300ms Fetch response to n{lost} topic=__cluster_metadata"))?;
+    tokio::try_join!(
+        first_response(s.fork(), lost, s.metadata(), ErrorCode::NONE),
+        first_response(s.fork(), lost, describing(TOPIC, &s.name, Some(&[MIN_ISR])), ErrorCode::NONE),
+        first_response(s.fork(), lost, s.look_up(LATEST, -1), ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    )
+    .map(drop)
+}
+
+/// Until then the node may refuse or close connections.
+async fn first_response<R: Request>(mut s: Script, node: Node, request: R, expected: ErrorCode) -> Step {
+    loop {
+        if let Some((code, _)) = s.once(node, request.clone(), LONG_MS).await? {
+            return same_code(R::API_KEY, "a topic that a starting broker has missed", code, expected);
+        }
+        sleep_ms(30).await;
+    }
 }

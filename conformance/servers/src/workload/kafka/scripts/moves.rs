@@ -12,16 +12,19 @@ use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_
 /// Kafka forgets after ten seconds what it has sent.
 const QUOTA_WINDOW_MS: u64 = 9000;
 
+/// Bytes per second at which a move takes several waits, and half a second in all.
+const HIGHER_RATE: &str = "8000";
+
 pub(super) async fn leader_throttle(s: &mut Script) -> Step {
-    throttled_move(s, "leader", None).await
+    throttled_move(s, "leader", None, Some(HIGHER_RATE)).await
 }
 
 pub(super) async fn follower_throttle(s: &mut Script) -> Step {
-    throttled_move(s, "follower", Some("*")).await
+    throttled_move(s, "follower", Some("*"), None).await
 }
 
-/// A throttle spares the ISR and the replicas that are not listed, and holds a new replica back until its rate is deleted.
-async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step {
+/// A throttle spares the ISR and the replicas that are not listed, and holds a new replica back until its rate is raised or deleted.
+async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rate: Option<&str>) -> Step {
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
     let nodes = [spare, isolated, lagging];
     let ids = nodes.map(|node| s.id_of(node));
@@ -43,8 +46,15 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>) -> Step 
     unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
     sleep_ms(1000).await;
     same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)?;
+    same("the records that a throttle leaves a consumer", s.keyed_records(8, 1, false).await?.len(), 2)?;
     unlisted.await_isr(&[spare, lagging]).await?;
     s.attempt.end_deadline();
+    if next_rate.is_some() {
+        for node in nodes {
+            s.set_on_brokers(Some(node), &rate, next_rate).await?;
+        }
+        s.await_isr(&nodes).await?;
+    }
     for node in nodes {
         s.set_on_brokers(Some(node), &rate, None).await?;
     }
@@ -62,7 +72,14 @@ pub(super) async fn cancelled_move(s: &mut Script) -> Step {
     s.until("a new replica", s.elect(PREFERRED, 0), ErrorCode::ELECTION_NOT_NEEDED).await?;
     s.append(s.produce_one("a"), 1).await?;
     s.await_isr(&[isolated, spare]).await?;
-    s.ok("a move", s.reassign(None)).await?;
+    // The former leader may have left the ISR for a moment, which a broker's metadata shows only later. Nobody could lead then.
+    loop {
+        let (code, ()) = s.ask("a move", s.reassign(None), ErrorCode::NONE).await?;
+        match same("the error for a cancellation", code, ErrorCode::NONE) {
+            Err(end) if code == ErrorCode::INVALID_REPLICA_ASSIGNMENT => s.attempt.retry(end).await?,
+            result => break result?,
+        }
+    }
     s.await_isr(&[spare]).await?;
     s.append(s.produce_one("b"), 2).await?;
     same("the records after a cancelled move", s.keys(false).await?.as_str(), "k a b")

@@ -16,6 +16,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ApiKey, ErrorCode};
 
+use super::consumer_groups::Consumer;
 use super::group_failover::TERMS;
 use super::groups::Member;
 use super::script::{HOUR_MS, Script};
@@ -30,7 +31,7 @@ pub(super) const WITH_RETENTION: i16 = 4;
 const FETCH_BY_ID: i16 = 10;
 
 /// The same for OffsetCommit.
-const COMMIT_BY_ID: i16 = 10;
+pub(super) const COMMIT_BY_ID: i16 = 10;
 
 impl Script {
     /// A commit from outside the group, with the leader epoch 0.
@@ -276,4 +277,44 @@ pub(super) async fn recreated_offsets(s: &mut Script) -> Step {
         same("the new topic's offsets", group.offsets().await?, vec![4])?;
     }
     Ok(())
+}
+
+/// A topic's offsets stay when it grows, and go when it is deleted, also where members subscribe to it.
+pub(super) async fn subscribed_offsets(s: &mut Script) -> Step {
+    s.create_consumer_group(1).await?;
+    let (mut stable, mut completing) = (s.other_group("stable").await?, s.other_group("completing").await?);
+    Member::new(&stable, None).join_alone(&mut stable).await?;
+    Member::new(&completing, None).join(&mut completing).await?;
+    s.ok("one more partition", s.extend(2, None)).await?;
+    s.settle(&mut [&mut Consumer::new(s, "a")], &[2]).await?;
+    same("the offsets of a topic that has grown", s.offsets().await?, vec![1])?;
+    s.ok("a subscribed topic", s.delete_topic()).await?;
+    for group in [s, &mut stable, &mut completing] {
+        eventually!(
+            group,
+            "the offsets of a subscribed topic that was deleted",
+            group.offsets().await?,
+            vec![]
+        );
+    }
+    Ok(())
+}
+
+/// The next coordinator reads metadata and racks of the lengths at which a varint gets another byte.
+pub(super) async fn stored_lengths(s: &mut Script) -> Step {
+    let metadata = [126, 127, 128, 255].map(|length| "m".repeat(length));
+    let racks = [127, 16_382, 16_383];
+    s.create_consumer_group(metadata.len()).await?;
+    let entries = Vec::from_iter((0..).zip(&metadata).map(|(index, it)| (index, 2, it.as_str())));
+    s.ok("long metadata", s.commit_each(&entries)).await?;
+    for length in racks {
+        let mut member = Consumer::new(s, &length.to_string());
+        member.join.rack_id = Some("r".repeat(length).into());
+        member.beat(s).await?;
+    }
+    s.await_coordinator(Stage::Restarted).await?;
+    let found = s.ok("all offsets", s.fetch_all_offsets()).await?.into_iter().map(|it| it.3);
+    same("long metadata", found.collect(), metadata.to_vec())?;
+    let found = s.describe_consumers().await?.members.into_iter().filter_map(|it| it.rack_id);
+    same("the lengths of the racks", found.map(|it| it.len()).collect(), racks.to_vec())
 }

@@ -113,6 +113,11 @@ pub(super) async fn last_epoch(s: &mut Script) -> Step {
     s.has_committed("a", 2).await?;
     let again = ending.ok("a retry in the last epoch", end).await?;
     same("the producer that a retry gets", (again.producer_id, again.producer_epoch), (ender.id, 0))?;
+    let earlier = Producer { epoch: LAST_EPOCH - 1, ..zombie.clone() };
+    let (step, unmapped) = ("the old id before its last epoch", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    earlier.try_end(ending, step, true, unmapped).await?;
+    zombie.try_end(ending, "an abort under the old id", false, ErrorCode::INVALID_TXN_STATE).await?;
+    ending.gets("the old id", zombie.add(ending), unmapped).await?;
     let late = zombie.next_write(ending, "late");
     let (code, _) = ending.ask("the last epoch", late, ErrorCode::NONE).await?;
     same("whether a write under the old id fails", code.is_error(), true)?;
@@ -120,6 +125,12 @@ pub(super) async fn last_epoch(s: &mut Script) -> Step {
     let bump = bumping.init(LONG_MS, (bumper.id, bumper.epoch));
     let given = bumping.ok("the last epoch", bump.clone()).await?;
     bumper.take_id((given.producer_id, given.producer_epoch))?;
+    for (step, producer) in [
+        ("the old id in the new id's epoch", (bump.producer_id, 0)),
+        ("another id in the last epoch", (zombie.id, LAST_EPOCH)),
+    ] {
+        bumping.gets(step, bumping.init(LONG_MS, producer), ErrorCode::PRODUCER_FENCED).await?;
+    }
     let again = bumping.ok("a retry in the last epoch", bump).await?;
     same("the producer that a retry gets", (again.producer_id, again.producer_epoch), (bumper.id, 0))?;
 

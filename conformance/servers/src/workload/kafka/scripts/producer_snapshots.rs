@@ -1,12 +1,14 @@
-//! A script about producers that only a snapshot remembers.
+//! Scripts about producers that only a snapshot remembers.
 
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
+use highwater_wire::messages::ProduceRequest;
 
 use super::records::batch_from;
 use super::script::Script;
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, same, sorted};
+use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::scripts::{Roles, Stage, Step, same, sorted};
 
 /// A producer's id, epoch, last sequence, last timestamp, coordinator epoch and open transaction.
 type Known = (i64, i32, i32, i64, i32, i64);
@@ -27,8 +29,8 @@ pub(super) async fn remembered_producers(s: &mut Script) -> Step {
     let nodes = s.client.shared.context.nodes();
     let (node, time) = (nodes[nodes.len() - 1], now());
     s.create_segmented_on(Some(&[node]), &[]).await?;
-    let [early, marked, unwritten, late] =
-        [s.producer_id().await?, s.producer_id().await?, s.producer_id().await?, s.producer_id().await?];
+    // A leader takes any producer id, so a snapshot must hold the least and the greatest.
+    let [early, marked, unwritten, late] = [0, 1, 1 << 32, i64::MAX];
     let from = |id, epoch, sequence, count| {
         batch_from(BatchBuilder::default().producer(id, epoch, sequence), "k", &vec![time; count])
     };
@@ -68,4 +70,31 @@ pub(super) async fn remembered_producers(s: &mut Script) -> Step {
         s.append(s.produce(from(id, epoch, next, 1)), offset).await?;
     }
     Ok(())
+}
+
+/// A leader truncates two segments, back to the snapshot of its last roll but one. Only that has the producer's deleted batch.
+pub(super) async fn truncated_producer(s: &mut Script) -> Step {
+    let (Roles { isolated, spare, .. }, time) = (s.attempt.roles()?, now());
+    s.needs_clean_rejoin()?;
+    s.create_segmented_on(Some(&[isolated, spare]), &[(MIN_ISR, "1")]).await?;
+    let id = s.producer_id().await?;
+    let from = |sequence| batch_from(BatchBuilder::default().producer(id, 0, sequence), "k", &[time]);
+    s.append(s.produce(from(0)), 0).await?;
+    for offset in 1..4 {
+        s.append(s.produce_one("k"), offset).await?;
+    }
+    let before = s.producers().await?;
+    s.ok("the records of a producer", s.delete_records(3)).await?;
+    s.await_isr(&[isolated, spare]).await?;
+    s.await_stage(Stage::Isolated).await?;
+    for sequence in 1..4 {
+        s.once(isolated, ProduceRequest { acks: 1, ..s.produce(from(sequence)) }, 300).await?;
+    }
+    s.await_takeover().await?;
+    s.append(s.produce_one("k"), 4).await?;
+    s.await_stage(Stage::Rejoined).await?;
+    s.move_to(&[isolated, spare]).await?;
+    same("a producer without records after a truncation", s.producers().await?, before)?;
+    s.append(s.produce(from(0)), 0).await?;
+    s.append(s.produce(from(1)), 5).await
 }

@@ -4,9 +4,10 @@ use highwater_conformance_history::kafka::LATEST;
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{DeleteRecordsRequest, FetchRequest, ProduceRequest};
+use tokio::time::Instant;
 
-use super::records::{BY_NAME, batch_counts, batch_from, batch_of};
-use super::script::{LONG_MS, Script};
+use super::records::{BY_NAME, FUTURE_REPLICA, batch_counts, batch_from, batch_of};
+use super::script::{LONG_MS, Script, has_taken};
 use super::topics::NO_ROLL_BY_AGE;
 use super::transactions::Producer;
 use crate::client::now;
@@ -14,16 +15,21 @@ use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
 
 /// Time for a request to begin its wait, or to end it too early.
-const PAUSE_MS: u64 = 80;
+pub(super) const PAUSE_MS: u64 = 80;
 
 /// A fetch that only `min_bytes` or an error ends, with an offset for each partition.
-fn waiting(s: &Script, offsets: &[i64], min_bytes: i32) -> FetchRequest {
+pub(super) fn waiting(s: &Script, offsets: &[i64], min_bytes: i32) -> FetchRequest {
     let mut request = FetchRequest { max_wait_ms: LONG_MS, min_bytes, ..s.fetch(0) };
     let all = &mut request.topics[0].partitions;
     all.resize(offsets.len(), all[0].clone());
     for (one, (index, offset)) in all.iter_mut().zip((0..).zip(offsets)) {
         (one.partition, one.fetch_offset) = (index, *offset);
     }
+    request
+}
+
+pub(super) fn of_future_replica(mut request: FetchRequest) -> FetchRequest {
+    request.replica_state.replica_id = FUTURE_REPLICA;
     request
 }
 
@@ -171,4 +177,52 @@ pub(super) async fn closed_segment(s: &mut Script) -> Step {
         s.attempt.note_wait("a fetch whose segment has closed".to_owned())
     })?;
     s.ok("a closed segment", request).await.map(drop)
+}
+
+/// Writes that stay below `min_bytes` neither end a fetch's wait nor renew it.
+pub(super) async fn trickling_writes(s: &mut Script) -> Step {
+    const WAIT_MS: i32 = 1000;
+    s.attempt.rely_on_leader();
+    let node = s.client.any_node();
+    s.create_replicas(&[node], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let request = FetchRequest { max_wait_ms: WAIT_MS, ..waiting(s, &[1], 1 << 20) };
+    let (mut consumer, began) = (s.fork(), Instant::now());
+    let writes = async {
+        loop {
+            s.ok("a batch", s.produce_one("k")).await?;
+            s.attempt.note_wait("the end of max_wait_ms among writes".to_owned())?;
+            sleep_ms(2 * PAUSE_MS).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        response = consumer.ok("too few bytes", request) => response,
+        failed = writes => failed,
+    }?;
+    has_taken("a fetch's wait among writes", began, WAIT_MS)
+}
+
+/// A fetch without a leader epoch goes on waiting when its leader becomes a follower.
+pub(super) async fn demoted_fetches(s: &mut Script) -> Step {
+    let Roles { isolated: next, spare: first, .. } = s.attempt.roles()?;
+    s.create_replicas(&[first, next], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let [mut consumer, mut copier] = [(); 2].map(|()| s.fork());
+    (consumer.node, copier.node) = (Some(first), Some(first));
+    let request = waiting(s, &[0], 2 * batch_of("k", &[0]).len() as i32);
+    let (consumed, copied, ()) = tokio::try_join!(
+        consumer.ok("a consumer at a former leader", request.clone()),
+        copier.ok("a future replica at a former leader", of_future_replica(request)),
+        async {
+            sleep_ms(PAUSE_MS).await;
+            s.move_to(&[next, first]).await?;
+            s.append(s.produce_one("k"), 1).await?;
+            s.attempt.note_wait("fetches that wait at a former leader".to_owned())
+        }
+    )?;
+    for found in [consumed, copied] {
+        same("the batches after a wait through an election", batch_counts(found), vec![(0, 2)])?;
+    }
+    Ok(())
 }

@@ -133,7 +133,7 @@ pub(super) async fn random_consumers(s: &mut Script) -> Step {
     for topic in [&mut *s, &mut second] {
         topic.create_partitions(PARTITIONS as usize).await?;
     }
-    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3(), "assignment epochs (KIP-1251)")?;
     let topics = [s.partition.clone(), second.partition];
     let mut group = Group { s: s.moving_group("group").await?, topics, members: Vec::new() };
     group.s.lengthen_sessions().await?;

@@ -43,6 +43,9 @@ pub(super) const LATEST_TIERED: i64 = -5;
 /// The replica id with which ListOffsets may ask a follower.
 pub(super) const DEBUGGING: i32 = -2;
 
+/// The replica id of a future replica (KIP-113). Its fetches read uncommitted records, and confirm none.
+pub(super) const FUTURE_REPLICA: i32 = -3;
+
 /// Records with this key only fill segments.
 pub(super) const FILLER: &str = "-";
 

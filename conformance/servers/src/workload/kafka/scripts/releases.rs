@@ -29,9 +29,8 @@ impl Script {
     }
 
     /// Or a later one. It has assignment intervals, and lets a member commit what it has kept in an older epoch too (KIP-1251).
-    /// Only an unrelated version tells of that.
-    pub(super) async fn is_kafka_4_3(&mut self) -> Step<bool> {
-        self.has_version(ApiKey::DescribeLogDirs, 5).await
+    pub(super) fn is_kafka_4_3(&self) -> bool {
+        self.client.shared.support().is_kafka_4_3
     }
 
     /// Or a later one. Its cleaner keeps the batch before the high watermark, in place of the last one of a pass.

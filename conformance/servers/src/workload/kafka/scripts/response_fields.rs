@@ -9,7 +9,7 @@ use highwater_wire::messages::{
     AddPartitionsToTxnRequest, FetchRequest, InitProducerIdRequest, ListOffsetsRequest,
 };
 
-use super::records::{BY_NAME, DEBUGGING, batch_of};
+use super::records::{BY_NAME, DEBUGGING, FUTURE_REPLICA, batch_of};
 use super::script::{LONG_MS, Script};
 use super::transactions::Producer;
 use crate::client::now;
@@ -17,9 +17,6 @@ use crate::wire::CONSUMER;
 use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Step, eventually, same, sorted};
-
-/// The replica id of a future replica (KIP-113).
-const FUTURE_REPLICA: i32 = -3;
 
 /// The first version of Fetch that has the replica id in `replica_state` (KIP-903).
 const WITH_REPLICA_STATE: i16 = 15;

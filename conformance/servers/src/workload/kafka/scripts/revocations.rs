@@ -21,7 +21,7 @@ async fn begin_revocation(s: &mut Script, owner: &mut Consumer) -> Step<Consumer
 
 /// The owner unsubscribes, and then gives up only the partition that it was to keep.
 pub(super) async fn widened_revocation(s: &mut Script) -> Step {
-    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3(), "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
     let mut owner = Consumer::new(s, "owner");
     let mut waiting = begin_revocation(s, &mut owner).await?;
@@ -52,7 +52,7 @@ pub(super) async fn widened_revocation(s: &mut Script) -> Step {
 
 /// The member that waits leaves. The next time the owner joins again, and then commits in its old epoch.
 pub(super) async fn abandoned_revocation(s: &mut Script) -> Step {
-    needs(s.is_kafka_4_3().await?, "assignment epochs (KIP-1251)")?;
+    needs(s.is_kafka_4_3(), "assignment epochs (KIP-1251)")?;
     s.create_consumer_group(2).await?;
     let mut owner = Consumer::new(s, "owner");
     let waiting = begin_revocation(s, &mut owner).await?;

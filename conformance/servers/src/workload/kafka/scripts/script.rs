@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
+use tokio::time::Instant;
 
 use super::requests::{Request, To};
 use crate::workload::kafka::client::{Client, Failure};
@@ -19,6 +20,9 @@ use crate::workload::scripts::{Attempt, End, Stage, Step, sleep_ms, wrong};
 pub(super) const LONG_MS: i32 = 850_000;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
+
+/// A server's timers may be coarser than the suite's clock.
+const EARLY: Duration = Duration::from_millis(100);
 
 /// The last version of DeleteTopics without topic ids.
 const DELETE_BY_NAME: i16 = 5;
@@ -45,6 +49,18 @@ pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: Err
         return Ok(());
     }
     Err(wrong(&format!("{api:?} for {step}"), &format_args!("{found}"), &format_args!("{expected}")))
+}
+
+/// A slow machine only makes a wait longer.
+pub(super) fn has_taken(step: &str, began: Instant, least_ms: i32) -> Step {
+    let passed = began.elapsed();
+    match passed + EARLY >= Duration::from_millis(least_ms.unsigned_abs().into()) {
+        true => Ok(()),
+        false => Err(End::Wrong {
+            step: step.to_owned(),
+            found: format!("{} ms, instead of at least {least_ms}", passed.as_millis()),
+        }),
+    }
 }
 
 pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
@@ -195,7 +211,7 @@ impl Script {
         let (highest, node) = (self.version.take().unwrap_or(R::HIGHEST), self.node.take());
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
-        let began = tokio::time::Instant::now();
+        let began = Instant::now();
         let is_final =
             |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
         loop {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
 use highwater_core::batch::Codec;
-use highwater_wire::messages::FetchRequest;
+use highwater_wire::messages::{FetchRequest, ProduceRequest};
 use tokio::time::Instant;
 
 use super::cleaner_passes::header_at;
@@ -14,7 +14,8 @@ use super::script::{HOUR_MS, LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::scripts::{Step, eventually, same, sleep_ms};
+use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
 
 /// The `segment.ms` of [`super::topics::NO_ROLL_BY_AGE`], which these topics have.
 const SEGMENT_MS: i64 = 240 * HOUR_MS;
@@ -172,4 +173,31 @@ pub(super) async fn stable_segments(s: &mut Script) -> Step {
     let found = batch_counts(s.ok("a closed segment that is stable", long).await?);
     same("the batches before an open transaction", found, vec![(0, 3)])?;
     producer.end(s, true).await
+}
+
+/// A truncation reopens a closed segment. That still rolls by the time of its first batch, and expires by the largest
+/// timestamp that is left.
+pub(super) async fn reopened_segment(s: &mut Script) -> Step {
+    const TENTH_MS: i64 = SEGMENT_MS / 10;
+    let (Roles { isolated, spare, .. }, first) = (s.attempt.roles()?, now() - 30 * TENTH_MS);
+    s.needs_clean_rejoin()?;
+    let config = [LARGE, (MIN_ISR, "1"), ("index.interval.bytes", "1"), ("retention.ms", "-1")];
+    s.create_segmented_on(Some(&[isolated, spare]), &config).await?;
+    let after = |tenths: i64| batch_of("k", &[first + tenths * TENTH_MS]);
+    for (offset, tenths) in (0..).zip([0, 5, 2, 3]) {
+        s.append(s.produce(after(tenths)), offset).await?;
+    }
+    s.await_isr(&[isolated, spare]).await?;
+    s.await_stage(Stage::Isolated).await?;
+    for tenths in [9, 20] {
+        s.once(isolated, ProduceRequest { acks: 1, ..s.produce(after(tenths)) }, 300).await?;
+    }
+    s.await_takeover().await?;
+    s.append(s.produce(after(4)), 4).await?;
+    s.await_stage(Stage::Rejoined).await?;
+    s.move_to(&[isolated, spare]).await?;
+    same("the record with the largest timestamp after a truncation", s.offset(MAX_TIMESTAMP).await?, 1)?;
+    s.append(s.produce(after(11)), 5).await?;
+    s.ok("retention.ms", s.alter(SET, "retention.ms", &(23 * TENTH_MS).to_string())).await?;
+    s.await_start("the log start after a segment that was truncated", 5).await
 }

@@ -209,6 +209,10 @@ pub(super) async fn several_groups(s: &mut Script) -> Step {
         expected([(); 3]),
     )?;
     same("the offsets of three partitions", s.offsets().await?, vec![1, 2, 3])?;
+    // A broker may limit repeated entries, but these all differ.
+    let mut request = s.fetch_offset(true);
+    request.groups[0].topics.iter_mut().flatten().for_each(|it| it.partition_indexes = (0..500).collect());
+    same("the results for 500 partitions", s.ok("many partitions", request).await?.len(), 500)?;
 
     // Of these groups, some have its coordinator and some have another.
     let mut groups: Vec<Script> = (0..6).map(|number| s.other(&format!("group-{number}"))).collect();

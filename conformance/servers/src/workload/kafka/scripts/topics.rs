@@ -389,9 +389,32 @@ pub(super) async fn automatic_creation(s: &mut Script) -> Step {
         (found.is_internal, found.topic_id == Uuid::default()),
         (false, false),
     )?;
-    s.name = Str::from_static("a/b");
-    let request = MetadataRequest { allow_auto_topic_creation: true, ..s.metadata() };
-    s.gets("a name with a slash", request, ErrorCode::INVALID_TOPIC_EXCEPTION).await.map(drop)
+    // At most one of two brokers is the controller's own. Each creates what it can of a list.
+    for node in s.client.nodes().into_iter().take(2) {
+        let expected = sorted([
+            (Str::from_static("a/b"), ErrorCode::INVALID_TOPIC_EXCEPTION.0),
+            (s.name.clone(), 0),
+            (s.other(&format!("n{node}")).name, 0),
+        ]);
+        let topics =
+            expected.iter().map(|it| MetadataRequestTopic { name: Some(it.0.clone()), ..Default::default() });
+        let request = MetadataRequest {
+            topics: Some(topics.collect()),
+            allow_auto_topic_creation: true,
+            ..s.metadata()
+        };
+        eventually!(
+            s,
+            "the errors of an invalid, an old and a new name",
+            {
+                s.node = Some(node);
+                let all = s.whole("topics that may be created", request.clone()).await?.topics;
+                sorted(all.into_iter().map(|it| (it.name.unwrap_or_default(), it.error_code)))
+            },
+            expected.clone()
+        );
+    }
+    Ok(())
 }
 
 /// Names that collide or are as long as they may be, and requests that name a topic in the wrong way.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
-use highwater_wire::messages::{DescribeTransactionsRequest, InitProducerIdRequest};
+use highwater_wire::messages::{
+    DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest, ProduceRequest,
+};
 use highwater_wire::{ApiKey, ErrorCode};
 use tokio::time::Instant;
 
@@ -32,6 +34,16 @@ impl Script {
     async fn is_denied<R: Request>(&mut self, step: &str, node: Node, request: R, wait_ms: i32) -> Step {
         let succeeds = matches!(self.once(node, request, wait_ms).await?, Some((ErrorCode::NONE, _)));
         same(&format!("whether {:?} succeeds for {step}", R::API_KEY), succeeds, false)
+    }
+
+    /// A write whose coordinator cannot verify it yet gets the error that even the oldest producers retry.
+    async fn is_unverified(&mut self, step: &str, leader: Node, write: ProduceRequest) -> Step {
+        self.attempt.rely_on_leader();
+        let code = self.once(leader, write, LONG_MS).await?.map(|(code, _)| code);
+        if code.is_none() {
+            self.attempt.disturb();
+        }
+        same(&format!("the result of Produce for {step}"), code, Some(ErrorCode::NOT_ENOUGH_REPLICAS))
     }
 
     /// Creates a partition on each of up to `count` nodes other than the coordinator, and returns those.
@@ -89,6 +101,61 @@ pub(super) async fn refused_markers(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// A decided transaction lists only the partition that lacks its marker, and sends the other no second one.
+/// It ends when that partition's topic is deleted.
+pub(super) async fn partial_markers(s: &mut Script) -> Step {
+    let (mut producer, mut stuck) = (Producer::newest(s).await?, s.other("stuck"));
+    s.await_stage(Stage::Rejoined).await?;
+    s.attempt.rely_on_leader();
+    let (coordinator, nodes) = (s.transaction_coordinator().await?, s.client.nodes());
+    let remote = nodes.into_iter().find(|node| *node != coordinator).ok_or(End::NotDrawn("two brokers"))?;
+    let ids = [coordinator, remote].map(|node| [s.id_of(node)]);
+    tokio::try_join!(s.create_on(&ids[0]), stuck.create_on(&ids[1]))?;
+    let refusal = format!("error NOT_ENOUGH_REPLICAS all WriteTxnMarkers request topic={}", stuck.name);
+    let mut add = producer.add(&stuck);
+    add.v3_and_below_transactional_id = s.name.clone();
+    s.ok("a partition", add).await?;
+    producer.write(s, "a").await?;
+    let rule = s.attempt.add_rule(&refusal)?;
+    producer.end(s, true).await?;
+    needs_match(rule.matches().await)?;
+    let describe = DescribeTransactionsRequest { transactional_ids: vec![s.name.clone()] };
+    eventually!(
+        s,
+        "whether a partition is described after its marker",
+        s.ok("a missing marker", describe.clone()).await?.topics.iter().any(|it| it.topic == s.name),
+        false
+    );
+    let list = ListTransactionsRequest {
+        state_filters: vec!["PrepareCommit".into()],
+        producer_id_filters: vec![producer.id],
+        ..Default::default()
+    };
+    same("the prepared transactions", s.ok("a missing marker", list).await?.transaction_states.len(), 1)?;
+    stuck.ok("a topic that lacks its marker", stuck.delete_topic()).await?;
+    s.await_state("CompleteCommit").await?;
+    same("the end beside a marker that was retried", s.offset(LATEST).await?, 2)
+}
+
+/// Only a transaction's first write to a partition needs the coordinator.
+pub(super) async fn unreachable_coordinator(s: &mut Script) -> Step {
+    let mut producer = Producer::newest(s).await?;
+    let leader = s.create_remote(1).await?[0];
+    s.offset(LATEST).await?;
+    let requests = format!("all AddPartitionsToTxn request topic={}", s.name);
+    for error in ["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"] {
+        let rule = s.attempt.add_rule(&format!("error {error} {requests}"))?;
+        let write = producer.next_write(s, "late");
+        let result = s.is_unverified(&format!("a coordinator's {error}"), leader, write).await;
+        needs_match(rule.matches().await).and(result)?;
+    }
+    same("the offset after failed verifications", producer.write(s, "a").await?, 0)?;
+    let rule = s.attempt.add_rule(&format!("error NOT_COORDINATOR {requests}"))?;
+    producer.write(s, "b").await?;
+    drop(rule);
+    producer.end(s, true).await
+}
+
 /// A partition has its marker, and the coordinator does not know that yet.
 pub(super) async fn prepared_transaction(s: &mut Script) -> Step {
     let mut producer = Producer::new(s, false, LONG_MS).await?;
@@ -102,7 +169,7 @@ pub(super) async fn prepared_transaction(s: &mut Script) -> Step {
         let (step, wait_ms) = ("a prepared transaction", 3000);
         s.attempt.set_deadline(wait_ms as u64);
         let late = producer.next_write(s, "late");
-        s.is_denied(step, leader, late, wait_ms).await?;
+        s.is_unverified(step, leader, late).await?;
         s.is_denied(step, coordinator, producer.add(s), wait_ms).await?;
         s.is_denied(step, coordinator, s.init(LONG_MS, (-1, -1)), wait_ms).await?;
         for is_version_2 in [false, true] {
@@ -127,10 +194,12 @@ pub(super) async fn prepared_transaction(s: &mut Script) -> Step {
 }
 
 /// In version 2, the next transaction's first write waits at the leader for the last marker. Only then must its producer retry.
+/// Its offsets are refused too, in Kafka without a wait, and none becomes part of either transaction.
 pub(super) async fn awaited_markers(s: &mut Script) -> Step {
     let mut producer = Producer::newest(s).await?;
     s.create_remote(1).await?;
     producer.write(s, "a").await?;
+    s.ok("an offset", producer.commit(s, 1)).await?;
     let rule = s.attempt.add_rule(&format!("hold all WriteTxnMarkers response topic={}", s.name))?;
     producer.end(s, true).await?;
     needs_match(rule.matches().await)?;
@@ -141,9 +210,12 @@ pub(super) async fn awaited_markers(s: &mut Script) -> Step {
         let is_early = began.elapsed() < MARKER_WAIT;
         same("whether Produce is refused without a wait for the last marker", is_early, false)?;
     }
+    s.gets("an offset before the last marker", producer.commit(s, 2), ErrorCode::CONCURRENT_TRANSACTIONS)
+        .await?;
     drop(rule);
     producer.write(s, "b").await?;
     producer.end(s, true).await?;
+    same("the offsets after one that came before the last marker", s.offsets().await?, vec![1])?;
     s.await_stable().await?;
     same("the committed keys", s.keys(true).await?.as_str(), "a b")
 }

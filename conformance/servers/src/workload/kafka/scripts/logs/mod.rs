@@ -158,7 +158,7 @@ pub(super) async fn committed_tail(s: &mut Script) -> Step {
 
 /// A follower returns to a log that starts after its own has ended, and then leads. At last all records are deleted.
 pub(super) async fn deleted_backlog(s: &mut Script) -> Step {
-    needs(s.is_kafka_4_3().await?, "moves that complete while an old replica lags (Kafka 4.3)")?;
+    needs(s.is_kafka_4_3(), "moves that complete while an old replica lags (Kafka 4.3)")?;
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
     let mut log = Log::create(s, &[spare, isolated], &[ONE_REPLICA], SMALL).await?;
     log.write(s, BATCHES).await?;

@@ -87,6 +87,9 @@ impl Log {
             (data.log_start_offset, data.last_stable_offset, data.high_watermark),
             (model.start, model.limit(true), model.high_watermark),
         )?;
+        let sizes = Vec::from_iter(whole_batches(&data).map(|it| it.header().size));
+        let fits = sizes.len() == 1 || sizes.iter().sum::<usize>() <= max_bytes as usize;
+        same("whether several batches are within max_bytes", fits, true)?;
         let (records, next) = decode(&data, offset)?;
         let next = next.unwrap_or(offset);
         same(
@@ -208,7 +211,16 @@ impl Log {
                 }
                 let request = self.request(s, batch);
                 if batch.producer.as_ref().map(|it| it.epoch) == next.as_ref().map(|it| it.epoch) {
-                    same("a retry's offset", s.ok("a retry", request).await?.base_offset, batch.base)?;
+                    let found = s.ok("a retry", request).await?;
+                    same("a retry's offset", found.base_offset, batch.base)?;
+                    // The protocol has -1 for CreateTime. Kafka gives the timestamp that it remembers.
+                    if found.log_append_time_ms != -1 {
+                        same(
+                            "a retry's timestamp",
+                            Some(&found.log_append_time_ms),
+                            batch.timestamps.iter().max(),
+                        )?;
+                    }
                 } else {
                     s.gets("an older epoch", request, ErrorCode::INVALID_PRODUCER_EPOCH).await?;
                 }

@@ -77,7 +77,7 @@ struct Replay {
 
 async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, usize)]) -> Step {
     s.needs_setting(CONSUMER_SESSION)?;
-    needs(s.is_kafka_4_3().await?, "DescribeLogDirs v5 (Kafka 4.3)")?;
+    needs(s.is_kafka_4_3(), "DescribeLogDirs v5 (Kafka 4.3)")?;
     s.attempt.set_deadline(LONG_MS as u64 / 2);
 
     let mut placeholders = Placeholders { shared: s.name.to_string(), ..Placeholders::default() };

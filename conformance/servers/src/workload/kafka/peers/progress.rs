@@ -1,0 +1,100 @@
+//! Chooses each fetch at a leader, and compares what DescribeQuorum says of the replicas' progress (KIP-836).
+
+use highwater_conformance_history::kafka::Op;
+use highwater_wire::messages::describe_quorum::response::ReplicaState;
+use tokio::time::sleep;
+
+use super::contents::Contents;
+use super::followers::observer;
+use super::messages::Replica;
+use super::others::{Attempt, Miss, Others, QUIET};
+use super::{FAR, Halt};
+use crate::wire::describe_quorum;
+use crate::workload::kafka::client::TIMEOUT;
+use crate::workload::{Nemesis, Requirement};
+
+const DESCRIBES: Requirement =
+    ("clients/responses/9", "that DescribeQuorum shows each replica's valid fetches in the leader's epoch");
+
+#[derive(Debug, PartialEq)]
+enum CaughtUp {
+    Never,
+    Earlier,
+    AtLastFetch,
+}
+
+/// A replica's log end offset, and when it last had the leader's whole log. `None` if it is not listed.
+type Progress = Option<(i64, CaughtUp)>;
+
+pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
+    others.step(nemesis, DESCRIBES, "describe the progress of its replicas", Others::catch_up).await
+}
+
+fn progress(replica: &ReplicaState) -> (i64, CaughtUp) {
+    let caught_up = match replica.last_caught_up_timestamp {
+        ..0 => CaughtUp::Never,
+        time if time < replica.last_fetch_timestamp => CaughtUp::Earlier,
+        _ => CaughtUp::AtLastFetch,
+    };
+    (replica.log_end_offset, caught_up)
+}
+
+impl Others {
+    async fn catch_up(&mut self) -> Attempt {
+        let (voter, replica) = (self.cluster.followers[self.cluster.followers.len() - 1], observer(1));
+        self.install(&[]).await?;
+        let (tail, _) = self.elect().await?;
+        self.fetch_each(&[voter, replica], tail).await?;
+
+        let (tail, end) = self.elect().await?;
+        self.commit(end).await?;
+        self.expect_progress(voter, Some((-1, CaughtUp::Never)), "a new election").await?;
+        self.expect_progress(replica, None, "a new election").await?;
+
+        for it in [voter, replica] {
+            self.fetch_each(&[it; 2], tail).await?;
+            self.fetch_as(it, (self.epoch, FAR)).await?;
+            self.ask(self.cluster.fetch(it, self.epoch + 1, end)).await?;
+            self.expect_progress(
+                it,
+                Some((tail.1, CaughtUp::Never)),
+                "fetches that lag, diverge or are refused",
+            )
+            .await?;
+        }
+
+        let mut log = Contents::after(end);
+        self.read_on(&mut log).await?;
+        let before = log.end;
+        self.register_broker(&mut log).await?;
+        sleep(QUIET / 4).await;
+        for after in ["a fetch from where the log ended at the previous one", "a fetch without progress"] {
+            self.fetch_as(replica, before).await?;
+            self.expect_progress(replica, Some((before.1, CaughtUp::Earlier)), after).await?;
+        }
+        sleep(QUIET / 4).await;
+        self.read_on(&mut log).await?;
+        self.fetch_as(replica, log.end).await?;
+        for it in [replica, self.cluster.leader] {
+            self.expect_progress(it, Some((log.end.1, CaughtUp::AtLastFetch)), "a fetch from the log's end")
+                .await?;
+        }
+        self.install(&[]).await.map(drop)
+    }
+
+    /// The leader may append or resign at any time, but not in every attempt.
+    async fn expect_progress(&mut self, replica: Replica, expected: Progress, after: &str) -> Attempt {
+        let response = self.client.ask(self.cluster.node, describe_quorum(), i16::MAX, TIMEOUT).await?;
+        let quorum = response.topics.iter().flat_map(|it| &it.partitions).find(|it| it.error_code == 0);
+        let quorum = quorum.ok_or_else(|| Miss::Late("it refused DescribeQuorum".to_owned()))?;
+        let all = quorum.current_voters.iter().chain(&quorum.observers);
+        let found = Vec::from_iter(all.filter(|it| it.replica_id == replica.id).map(progress));
+        let (id, expected) = (replica.id, expected.as_slice());
+        if found == expected {
+            return Ok(());
+        }
+        Err(Miss::Late(format!(
+            "after {after}, replica {id} has the offset and has caught up as in {found:?}, instead of {expected:?}"
+        )))
+    }
+}
