@@ -103,6 +103,13 @@ impl Contents {
 }
 
 impl Others {
+    /// Elects the node with these records in its snapshot, and commits its epoch. What it appends next belongs to the result.
+    pub(super) async fn activate_with(&mut self, records: &[MetadataRecord]) -> Attempt<Contents> {
+        self.install(records).await?;
+        let (_, end) = self.elect().await?;
+        self.commit(end).await.map(|()| Contents::after(end))
+    }
+
     /// One fetch of an observer, which commits nothing.
     pub(super) async fn read_on(&mut self, log: &mut Contents) -> Attempt {
         let bytes = self.fetch_as(observer(0), log.end).await?.records.unwrap_or_default();

@@ -4,7 +4,6 @@ use highwater_conformance_history::kafka::Op;
 use tokio::time::sleep;
 
 use super::candidates::STORES_VOTE;
-use super::contents::Contents;
 use super::followers::NEW_BROKER;
 use super::leaders::FLUSHES;
 use super::listeners::Body;
@@ -106,11 +105,8 @@ impl Others {
 
     /// The followers that fetch are a majority only with the node. The second record comes during the flush of the first.
     async fn commit_stalled(&mut self, held: Held) -> Attempt<Early<LogEnd>> {
-        self.install(&[]).await?;
-        let (_, end) = self.elect().await?;
-        self.commit(end).await?;
+        let mut log = self.activate_with(&[]).await?;
         during_stall(self.disk.clone(), held, async {
-            let mut log = Contents::after(end);
             self.register_broker(&mut log).await?;
             sleep(QUIET / 2).await;
             self.register_broker_in(NEW_BROKER - 1, Some("r".repeat(RECORD_BYTES).into()), &mut log).await?;

@@ -35,10 +35,7 @@ impl Others {
             let rack = rack_of(id).map(|rack| format!("played-{rack}"));
             RegisterBrokerRecord { rack, in_controlled_shutdown: false, ..self.cluster.broker(id) }.into()
         });
-        self.install(&Vec::from_iter(brokers)).await?;
-        let (_, end) = self.elect().await?;
-        self.commit(end).await?;
-        let mut log = Contents::after(end);
+        let mut log = self.activate_with(&Vec::from_iter(brokers)).await?;
         let placed = self.create_placed_topics(&mut log).await;
         placed.map_err(|miss| log.unless_fenced(&UNFENCED, miss))
     }
@@ -70,13 +67,12 @@ fn rack_of(id: i32) -> Option<usize> {
 }
 
 fn partitions(log: &Contents) -> impl Iterator<Item = &PartitionRecord> {
-    let is_placed = move |id| {
-        log.metadata
-            .iter()
-            .any(|it| matches!(it, Record::Topic(it) if it.topic == id && it.name.starts_with("played-")))
-    };
+    let placed = BTreeSet::from_iter(log.metadata.iter().filter_map(|record| match record {
+        Record::Topic(it) if it.name.starts_with("played-") => Some(it.topic),
+        _ => None,
+    }));
     log.metadata.iter().filter_map(move |record| match record {
-        Record::Partition(it) if is_placed(it.topic) => Some(it),
+        Record::Partition(it) if placed.contains(&it.topic) => Some(it),
         _ => None,
     })
 }

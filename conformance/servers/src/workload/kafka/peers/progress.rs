@@ -39,6 +39,18 @@ fn progress(replica: &ReplicaState) -> (i64, CaughtUp) {
     (replica.log_end_offset, caught_up)
 }
 
+fn describe(entries: &[(i64, CaughtUp)]) -> String {
+    let entry = |(offset, caught_up): &(i64, CaughtUp)| match caught_up {
+        CaughtUp::Never => format!("offset {offset} (never caught up)"),
+        CaughtUp::Earlier => format!("offset {offset} (caught up before its last fetch)"),
+        CaughtUp::AtLastFetch => format!("offset {offset} (caught up at its last fetch)"),
+    };
+    match entries {
+        [] => "no entry".to_owned(),
+        _ => Vec::from_iter(entries.iter().map(entry)).join(" and "),
+    }
+}
+
 impl Others {
     async fn catch_up(&mut self) -> Attempt {
         let (voter, replica) = (self.cluster.followers[self.cluster.followers.len() - 1], observer(1));
@@ -93,8 +105,9 @@ impl Others {
         if found == expected {
             return Ok(());
         }
+        let (found, expected) = (describe(&found), describe(expected));
         Err(Miss::Late(format!(
-            "after {after}, replica {id} has the offset and has caught up as in {found:?}, instead of {expected:?}"
+            "after {after}, DescribeQuorum has {found} for replica {id}, instead of {expected}"
         )))
     }
 }

@@ -434,11 +434,16 @@ pub(super) async fn both_policies(s: &mut Script) -> Step {
 
     s.await_stage(Stage::Rejoined).await?;
     s.move_to(&nodes[nodes.len() - 1..]).await?;
+    commit_after_abort(s, &mut producer, "c").await?;
+    same("the committed keys", s.keys_from(1, 1, true).await?.as_str(), "a b c")
+}
+
+/// The cleaner has emptied the producer's only batch, which was aborted. The leader must still know its sequence.
+pub(super) async fn commit_after_abort(s: &mut Script, producer: &mut Producer, key: &str) -> Step {
     let found =
         s.producer_state(producer.id).await?.map(|it| (it.last_sequence, it.current_txn_start_offset));
     same("the last sequence and the open transaction after an emptied batch", found, Some((0, -1)))?;
-    producer.write(s, "c").await?;
+    producer.write(s, key).await?;
     producer.end(s, true).await?;
-    s.await_stable().await?;
-    same("the committed keys", s.keys_from(1, 1, true).await?.as_str(), "a b c")
+    s.await_stable().await
 }

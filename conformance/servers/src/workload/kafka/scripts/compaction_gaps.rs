@@ -3,7 +3,7 @@
 use highwater_conformance_history::kafka::EARLIEST;
 
 use super::cleaner_passes::header_at;
-use super::cleanup::{COMPACT, HOUR};
+use super::cleanup::{COMPACT, HOUR, commit_after_abort};
 use super::records::batch_of;
 use super::script::{HOUR_MS, LONG_MS, Script};
 use super::topics::SET;
@@ -53,11 +53,6 @@ pub(super) async fn compacted_backlog(s: &mut Script) -> Step {
     s.await_compaction("a b", "a b").await?;
     s.await_stage(Stage::Rejoined).await?;
     s.move_to(&[lagging, spare]).await?;
-    let found =
-        s.producer_state(producer.id).await?.map(|it| (it.last_sequence, it.current_txn_start_offset));
-    same("the last sequence and the open transaction after a compacted backlog", found, Some((0, -1)))?;
-    producer.write(s, "c").await?;
-    producer.end(s, true).await?;
-    s.await_stable().await?;
+    commit_after_abort(s, &mut producer, "c").await?;
     s.await_compaction("a b c", "a b c").await
 }

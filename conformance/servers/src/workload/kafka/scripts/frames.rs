@@ -112,12 +112,18 @@ fn pipeline(s: &Script, writes: impl IntoIterator<Item = ProduceRequest>) -> Ste
     Ok(bytes)
 }
 
-/// A refused write with acks=0 closes its connection, but only after the response to the write before it.
-pub(super) async fn last_response(s: &mut Script) -> Step {
+/// Returns the topic's only replica, which has shown that it leads.
+async fn create_with_record(s: &mut Script, key: &str) -> Step<Node> {
     let node = s.client.any_node();
     s.attempt.rely_on_leader();
     s.create_replicas(&[node], &[]).await?;
-    s.append(s.produce_one("k"), 0).await?;
+    s.append(s.produce_one(key), 0).await?;
+    Ok(node)
+}
+
+/// A refused write with acks=0 closes its connection, but only after the response to the write before it.
+pub(super) async fn last_response(s: &mut Script) -> Step {
+    let node = create_with_record(s, "k").await?;
     let mut refused = ProduceRequest { acks: 0, ..s.produce_one("k") };
     refused.topic_data[0].partition_data[0].index = 1;
     let bytes = pipeline(s, [s.produce_one("k"), refused])?;
@@ -133,10 +139,7 @@ pub(super) async fn last_response(s: &mut Script) -> Step {
 
 /// A producer with acks=0 closes its side right after its last write. The broker appends them all, and closes its own.
 pub(super) async fn last_writes(s: &mut Script) -> Step {
-    let node = s.client.any_node();
-    s.attempt.rely_on_leader();
-    s.create_replicas(&[node], &[]).await?;
-    s.append(s.produce_one("0"), 0).await?;
+    let node = create_with_record(s, "0").await?;
     let keys = Vec::from_iter((0..60).map(|key| key.to_string()));
     let bytes = pipeline(s, keys[1..].iter().map(|key| ProduceRequest { acks: 0, ..s.produce_one(key) }))?;
     s.attempt.note_wait("the end of a connection that its client has closed".to_owned())?;
