@@ -11,7 +11,7 @@ use highwater_wire::messages::alter_partition_reassignments::request::{
 };
 use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ElectLeadersRequest,
+    BrokerRegistrationRequest, ElectLeadersRequest, UnregisterBrokerRequest,
 };
 use tokio::time::sleep;
 
@@ -36,16 +36,18 @@ const FIRST_TOPIC: i32 = 1 << 24;
 enum Event {
     Fencing,
     ControlledShutdown,
+    Unregistration,
     Unfencing,
     UncleanShutdown,
     Election(i8),
     Requests,
 }
 
-const EVENTS: [(&str, Event, &[Transition]); 7] = [
+const EVENTS: [(&str, Event, &[Transition]); 8] = [
     ("change ISRs and replicas", Event::Requests, transitions::REQUESTS),
     ("fence a broker", Event::Fencing, transitions::DEPARTURE),
     ("begin a controlled shutdown", Event::ControlledShutdown, transitions::DEPARTURE),
+    ("unregister a broker", Event::Unregistration, transitions::DEPARTURE),
     ("unfence a broker", Event::Unfencing, transitions::RETURN),
     ("register a broker after its crash", Event::UncleanShutdown, transitions::UNCLEAN_SHUTDOWN),
     ("elect all preferred leaders", Event::Election(PREFERRED), transitions::PREFERRED_ELECTION),
@@ -68,10 +70,7 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
 }
 
 async fn attempt(others: &mut Others, event: Event, all: &[Partition]) -> Attempt {
-    others.install(&Vec::from_iter(all.iter().flat_map(Partition::records))).await?;
-    let (_, end) = others.elect().await?;
-    others.commit(end).await?;
-    let mut log = Contents::after(end);
+    let mut log = others.activate_with(&Vec::from_iter(all.iter().flat_map(Partition::records))).await?;
     // This shows that the controller is active.
     let _registration = others.register_broker(&mut log).await?;
     let mut controller = Controller { others, all, log };
@@ -92,6 +91,9 @@ impl Controller<'_> {
         self.change_minimums().await?;
         match event {
             Event::Fencing | Event::ControlledShutdown => self.heartbeat(ACTIVE[0], event).await,
+            Event::Unregistration => {
+                Ok(check(self.ask(UnregisterBrokerRequest { broker_id: ACTIVE[0] }).await?.error_code)?)
+            }
             Event::Unfencing => self.heartbeat(FENCED[0], event).await,
             Event::UncleanShutdown => self.register().await,
             Event::Election(kind) => self.elect(kind).await,

@@ -15,7 +15,7 @@
 /// A state, and the keys that change.
 pub(super) type Transition = (&'static str, &'static str);
 
-/// Broker 0 is fenced, or begins its controlled shutdown.
+/// Broker 0 is fenced or unregistered, or begins its controlled shutdown.
 pub(super) const DEPARTURE: &[Transition] = &[
     ("replicas=012 isr=021", "isr=12"),
     ("replicas=021 isr=012", "isr=21"),
