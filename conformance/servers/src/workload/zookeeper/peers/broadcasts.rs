@@ -45,7 +45,7 @@ pub(super) enum Start<'a> {
 /// The leader's end of a link.
 pub(super) struct Broadcast {
     link: Link,
-    unsent: Vec<u8>,
+    pub(super) unsent: Vec<u8>,
     pub(super) proposed: i64,
     committed: i64,
 }

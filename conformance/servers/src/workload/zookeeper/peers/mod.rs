@@ -9,6 +9,7 @@ mod epoch_files;
 mod epochs;
 mod flushes;
 mod holes;
+mod invalid_packets;
 mod kills;
 mod late_flushes;
 mod new_files;
@@ -206,6 +207,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-late-truncation", peers.end_flush_late(nemesis, None).await?);
         record("played-late-snapshot", peers.end_flush_late(nemesis, Some(&wire::tree(0))).await?);
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
+        peers.send_invalid_packets(nemesis, client_address).await?;
         peers.try_roles(nemesis, client_address).await?;
         record("played-epoch-files", peers.lose_epoch_files(nemesis).await?);
         peers.refuse_learner(nemesis).await?;
