@@ -78,6 +78,7 @@ mod setting_values;
 mod several;
 mod slow_coordinators;
 mod slow_readers;
+mod stable_groups;
 mod stale_names;
 mod steadiness;
 mod stored_keys;
@@ -234,6 +235,7 @@ impl Scripted for Kafka {
         GROUPS => group_changes::{converted_members, mixed_successor, ordered_ranges, removed_consumers};
         GROUPS => group_leftovers::{deleted_groups, reused_groups};
         GROUPS => group_leftovers::{expired_groups};
+        GROUPS => stable_groups::{stable_groups};
         GROUPS => stored_keys::{stored_keys};
         GROUPS => stored_values::{stored_values};
         GROUPS => uniform_assignor::{uniform_targets};

@@ -70,13 +70,15 @@ pub(super) struct Log {
     records: InternalLog,
     /// The group's keys whose last record is no tombstone, with that record's timestamp and value.
     pub(super) keys: BTreeMap<Key, (i64, Vec<u8>)>,
+    /// The keys of its records since [`Self::take_written`].
+    written: BTreeSet<Key>,
 }
 
 impl Log {
     /// Creates the group, which must not exist yet, with an offset.
     pub(super) async fn open(group: &mut Script) -> Step<Self> {
         let records = InternalLog::open_at_end(group, OFFSETS_TOPIC).await?;
-        let mut log = Self { group: group.fork(), records, keys: BTreeMap::new() };
+        let mut log = Self { group: group.fork(), records, keys: BTreeMap::new(), written: BTreeSet::new() };
         group.ok("a new group", group.commit(1, "")).await?;
         log.catch_up().await?;
         needs(log.keys.contains_key(&Key::OffsetCommit), "Kafka's records in __consumer_offsets")?;
@@ -84,11 +86,12 @@ impl Log {
     }
 
     pub(super) async fn catch_up(&mut self) -> Step {
-        let Self { group, records, keys } = self;
+        let Self { group, records, keys, written } = self;
         // This waits until what the coordinator has written is committed.
         group.offsets().await?;
         let keep = |record: Decoded<'_>| {
             if let Some(key) = record.key.and_then(|key| Key::decode(key, &group.name)) {
+                written.insert(key.clone());
                 match record.value {
                     Some(value) => keys.insert(key, (record.time, value.to_vec())),
                     None => keys.remove(&key),
@@ -96,6 +99,12 @@ impl Log {
             }
         };
         records.read_on(keep).await
+    }
+
+    /// The keys that have got a record or a tombstone since the last call.
+    pub(super) async fn take_written(&mut self) -> Step<Vec<Key>> {
+        self.catch_up().await?;
+        Ok(Vec::from_iter(std::mem::take(&mut self.written)))
     }
 
     async fn has(&mut self, step: &str, expected: &[Key]) -> Step {
