@@ -22,6 +22,7 @@ pub mod proxy;
 #[cfg(target_os = "linux")]
 mod sock_diag;
 mod stall;
+mod tcp_table;
 mod tree;
 
 pub use guard::Scratch;

@@ -6,7 +6,8 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use crate::tree::{Tree, sockets};
+use crate::tcp_table::sockets;
+use crate::tree::Tree;
 
 /// The kernel's table can skip a socket while others come and go. One that this many scans miss is gone.
 const SCANS: usize = 3;

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io::Read;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use crate::tcp_table::{Cache, Socket};
 
 /// The environment variable that marks these processes. It holds one marker for each supervisor above the
 /// process.
@@ -32,7 +35,7 @@ pub(crate) struct Member {
 
 impl Member {
     fn read(pid: i32) -> Option<Self> {
-        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = read(pid, "stat")?;
         let stat = String::from_utf8_lossy(&stat);
         // The fields follow the program's name, which can contain anything.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.splitn(21, ' ').collect();
@@ -78,7 +81,7 @@ impl Tree {
     }
 
     fn marks(&self, pid: i32) -> bool {
-        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+        let environment = read(pid, "environ").unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         let markers = variables.find(|variable| variable.starts_with(MARKER.as_bytes()));
         markers.is_some_and(|markers| String::from_utf8_lossy(markers).contains(&self.marker))
@@ -86,22 +89,24 @@ impl Tree {
 
     /// The inodes of their sockets.
     pub(crate) fn sockets(&self) -> BTreeSet<u64> {
-        let of = |member: Member| fs::read_dir(format!("/proc/{}/fd", member.pid)).into_iter().flatten();
-        let inode = |file: fs::DirEntry| {
-            let target = fs::read_link(file.path()).ok()?;
-            target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-        };
-        self.members().into_iter().flat_map(of).flatten().filter_map(inode).collect()
+        sockets_of(&self.members())
     }
 
     /// The remote addresses of their TCP connections.
     pub fn peers(&self) -> BTreeSet<SocketAddr> {
-        self.own_sockets().filter(|socket| !socket.listens).map(|socket| socket.remote).collect()
+        self.cached_peers(Duration::ZERO)
+    }
+
+    /// Like [`Self::peers`], but it may miss the connections that are younger than `age`. That is much faster for many trees.
+    #[doc(hidden)]
+    pub fn cached_peers(&self, age: Duration) -> BTreeSet<SocketAddr> {
+        self.own_sockets(age).iter().filter(|socket| !socket.listens).map(|socket| socket.remote).collect()
     }
 
     /// The TCP ports that they listen on.
     pub fn listening(&self) -> BTreeSet<u16> {
-        self.own_sockets().filter(|socket| socket.listens).map(|socket| socket.local.port()).collect()
+        let own = self.own_sockets(Duration::ZERO);
+        own.iter().filter(|socket| socket.listens).map(|socket| socket.local.port()).collect()
     }
 
     /// The CPU time that they, and the children that they have waited for, have used so far.
@@ -159,44 +164,29 @@ impl Tree {
         links.filter_map(|link| fs::read_link(link.path()).ok()).filter(|path| path.is_file()).collect()
     }
 
-    fn own_sockets(&self) -> impl Iterator<Item = Socket> {
-        let own = self.sockets();
+    fn own_sockets(&self, age: Duration) -> Vec<Socket> {
+        static CACHE: Cache = Cache::new();
+        let members = self.members();
+        let own = sockets_of(&members);
         // They may have a network namespace of their own.
-        let all = self.members().first().map(|member| sockets(&member.pid.to_string())).unwrap_or_default();
-        all.into_iter().filter(move |socket| own.contains(&socket.inode))
+        let all =
+            members.first().map(|member| CACHE.sockets(&member.pid.to_string(), age)).unwrap_or_default();
+        all.iter().filter(|socket| own.contains(&socket.inode)).copied().collect()
     }
 }
 
-/// A line of `/proc/net/tcp`.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Socket {
-    pub(crate) local: SocketAddr,
-    pub(crate) remote: SocketAddr,
-    listens: bool,
-    pub(crate) inode: u64,
+/// Like [`fs::read`], which takes twice as many calls for a file that does not tell its size.
+fn read(pid: i32, name: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(8192);
+    fs::File::open(format!("/proc/{pid}/{name}")).ok()?.take(u64::MAX).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
 }
 
-/// The TCP sockets in the network namespace of a process (`self`, or its id).
-pub(crate) fn sockets(process: &str) -> Vec<Socket> {
-    // Java reaches IPv4 addresses through IPv6 sockets. A kernel without IPv6 has no such table.
-    let tables = ["tcp", "tcp6"].map(|table| fs::read_to_string(format!("/proc/{process}/net/{table}")));
-    tables.iter().flatten().flat_map(|table| table.lines().filter_map(socket)).collect()
-}
-
-fn socket(line: &str) -> Option<Socket> {
-    let mut fields = line.split_ascii_whitespace().skip(1);
-    let (local, remote, state) = (fields.next()?, fields.next()?, fields.next()?);
-    // Sockets in TIME_WAIT are numerous and have no owner.
-    if state == "06" {
-        return None;
-    }
-    let inode = fields.nth(5)?.parse().ok()?;
-    Some(Socket { local: address(local)?, remote: address(remote)?, listens: state == "0A", inode })
-}
-
-/// Parses an address such as `0100007F:2384`. Only the last four bytes of an IPv6 address are used.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.split_once(':')?;
-    let host = u32::from_str_radix(host.get(host.len().checked_sub(8)?..)?, 16).ok()?;
-    Some((Ipv4Addr::from(host.to_ne_bytes()), u16::from_str_radix(port, 16).ok()?).into())
+fn sockets_of(members: &[Member]) -> BTreeSet<u64> {
+    let of = |member: &Member| fs::read_dir(format!("/proc/{}/fd", member.pid)).into_iter().flatten();
+    let inode = |file: fs::DirEntry| {
+        let target = fs::read_link(file.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    };
+    members.iter().flat_map(of).flatten().filter_map(inode).collect()
 }

@@ -45,6 +45,10 @@ const LOOK: Duration = Duration::from_millis(30);
 /// The interval between checks for connections that bypass the proxies, while links are cut.
 const AUDIT: Duration = Duration::from_secs(1);
 
+/// All clusters share the kernel's list of connections. It may be this old for those checks, and for the one at a cut.
+const AUDIT_AGE: Duration = Duration::from_millis(500);
+const CUT_AGE: Duration = Duration::from_millis(30);
+
 /// Describes the cluster to start.
 pub(crate) struct Plan<'a> {
     pub(crate) ids: &'a [i32],
@@ -456,7 +460,9 @@ impl Nodes {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
         self.audit_if_due()?;
-        self.audited.map_or(Ok(()), |_| self.refuse_bypass(from, to).and(self.refuse_bypass(to, from)))
+        self.audited.map_or(Ok(()), |_| {
+            self.refuse_bypass(from, to, CUT_AGE).and(self.refuse_bypass(to, from, CUT_AGE))
+        })
     }
 
     /// Ends the checks for connections that bypass the proxies, which take long if there are many sockets.
@@ -465,23 +471,35 @@ impl Nodes {
     }
 
     fn audit_if_due(&mut self) -> Result<(), Fault> {
-        if self.audited.is_some_and(|last| last.elapsed() >= AUDIT) { self.audit() } else { Ok(()) }
+        if self.audited.is_some_and(|last| last.elapsed() >= AUDIT) {
+            self.audit_with(AUDIT_AGE)
+        } else {
+            Ok(())
+        }
     }
 
     /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
     pub(crate) fn audit(&mut self) -> Result<(), Fault> {
-        self.audited = self.audited.map(|_| Instant::now());
+        self.audit_with(CUT_AGE)
+    }
+
+    fn audit_with(&mut self, age: Duration) -> Result<(), Fault> {
         self.peers.clear();
         let cut = self.cuts.iter().flat_map(Cuts::all);
         let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
-        both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to))
+        let result = both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to, age));
+        // These may be too old for the next cut.
+        self.peers.clear();
+        // Counted from the end, so that slow checks leave time for the case.
+        self.audited = self.audited.map(|_| Instant::now());
+        result
     }
 
-    fn refuse_bypass(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+    fn refuse_bypass(&mut self, from: i32, to: i32, age: Duration) -> Result<(), Fault> {
         let process = self.processes.get(&ProcessRef::Node(from)).filter(|_| self.messages().is_some());
         let Some(process) = process else { return Ok(()) };
         let site = &self.layout.sites[&ProcessRef::Node(to)];
-        let mut peers = self.peers.entry(from).or_insert_with(|| process.tree().peers()).clone();
+        let mut peers = self.peers.entry(from).or_insert_with(|| process.tree().cached_peers(age)).clone();
         peers.retain(|peer| Some(peer.ip().to_string()) != site.proxy_host);
         match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
             None => Ok(()),
