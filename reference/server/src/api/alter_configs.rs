@@ -105,8 +105,10 @@ async fn alter(
 ) -> Handled<Vec<Result<(), ControllerError>>> {
     let keys = wanted.iter().flatten().map(|(_, changes)| changes.len()).sum::<usize>();
     let bound = controller::check_parts(names.len().max(keys));
-    let looked = call.context.node.look(|node| {
-        let groups = node.image().configs().iter().filter(|(key, _)| key.kind == ConfigKey::GROUP);
+    let groups = wanted.iter().flatten().map(|(resource, _)| ConfigKey::from(resource));
+    let groups: Vec<_> = groups.filter(|key| key.kind == ConfigKey::GROUP).collect();
+    let looked = call.context.node.look(move |node| {
+        let groups = groups.iter().filter_map(|key| node.image().configs().get_key_value(key));
         let groups: BTreeMap<_, _> = groups.map(|(key, own)| (key.clone(), own.clone())).collect();
         (reconfigure::settings_of(node.image(), node.id()), groups)
     });

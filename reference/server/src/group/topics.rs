@@ -18,6 +18,8 @@ use crate::{pattern, reconfigure};
 #[derive(Debug, Clone)]
 pub(super) struct Topics {
     settings: Arc<ConsumerGroups>,
+    /// The settings of brokers and groups, from which the image has its configurations.
+    configs: Arc<[(ConfigKey, BTreeMap<String, String>)]>,
     /// The applied metadata offset.
     pub(super) applied: Option<Offset>,
     pub(super) image: Arc<MetadataImage>,
@@ -29,7 +31,7 @@ impl Topics {
         image.resolve_regex = pattern::matching_topics;
         image.has_authorizer = has_authorizer;
         image.config = settings.config(&BTreeMap::new(), &BTreeMap::new());
-        Self { settings: settings.into(), applied: None, image: image.into() }
+        Self { settings: settings.into(), configs: Arc::default(), applied: None, image: image.into() }
     }
 
     /// Updates the image. Returns the names of the topics deleted since the last call, even if a name has been
@@ -78,6 +80,11 @@ impl Topics {
     }
 
     fn compare_settings(&mut self, node: &Node<RealDisk>) {
+        let configs = node.image().configs().iter().filter(|(key, _)| key.kind != ConfigKey::TOPIC);
+        if configs.clone().eq(self.configs.iter().map(|(key, own)| (key, own))) {
+            return;
+        }
+        self.configs = configs.map(|(key, own)| (key.clone(), own.clone())).collect();
         let broker = reconfigure::settings_of(node.image(), node.id());
         let config = self.settings.config(&broker, &BTreeMap::new());
         let groups = node.image().configs().iter().filter(|(key, _)| key.kind == ConfigKey::GROUP);
