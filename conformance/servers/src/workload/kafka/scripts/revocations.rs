@@ -88,6 +88,7 @@ pub(super) async fn abandoned_revocation(s: &mut Script) -> Step {
 /// A static member that leaves for a while has revoked, so its other partition outlasts the rebalance timeout.
 pub(super) async fn static_revocation(s: &mut Script) -> Step {
     s.create_consumer_group(2).await?;
+    s.await_stage(Stage::Quiet).await?;
     let [mut owner, mut successor] = ["owner", "successor"].map(|id| {
         let mut member = Consumer::new(s, id);
         member.join.instance_id = Some("instance".into());
