@@ -21,6 +21,7 @@ mod opposite_defaults;
 mod other_settings;
 mod peers;
 mod pipelines;
+mod polls;
 mod power_losses;
 mod producers;
 mod quorum;

@@ -115,7 +115,7 @@ impl Partition {
     }
 
     pub(super) fn newest(&self, client: &Client) -> Option<PartitionView> {
-        lock(&client.shared.view).newest(&self.topic, self.index).cloned()
+        lock(&client.shared.view).follow(self).cloned()
     }
 
     /// Otherwise only an id tells its topic from an earlier one.

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use highwater_conformance_history::kafka::{ListTopics, Metadata, Op};
 use highwater_conformance_history::operation::{Node, Operation, Outcome, Time};
+use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{MetadataRequest, MetadataResponse};
-use highwater_wire::{ErrorCode, Uuid};
-use tokio::time::{Instant, sleep};
+use highwater_wire::{ErrorCode, Str, Uuid};
+use tokio::time::sleep;
 
 use super::Shared;
 use super::admin::TEMPORARY;
 use super::client::{Client, Failure, TIMEOUT};
+use super::polls::{Polls, Topics};
 use super::topics::Partition;
 use crate::wire::describe_quorum;
 use crate::workload::recorder::lock;
@@ -23,9 +25,6 @@ pub(super) const INTERNAL_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 
 /// The interval between two Metadata requests to a node.
 const POLL: Duration = Duration::from_millis(100);
-
-/// Only the scripts create more topics. Listing them all is costly, and a script needs no more than one node's view.
-const FEW_TOPICS: usize = 100;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PartitionView {
@@ -43,11 +42,7 @@ pub(super) struct TopicView {
 
 #[derive(Debug, Default)]
 struct NodeView {
-    /// When the last request that has ended was sent.
-    requested: Time,
-    /// Whether a later one is waiting for its response.
-    is_asked: bool,
-    /// Why the last one failed. The rest is then from an earlier one.
+    /// Why the last request failed. The rest is then from an earlier one.
     failure: Option<Failure>,
     /// `None` for one that is no node of the cluster.
     brokers: Vec<Option<Node>>,
@@ -55,13 +50,23 @@ struct NodeView {
     topics: BTreeMap<String, TopicView>,
 }
 
+impl NodeView {
+    /// A topic that was asked for and not found has been deleted.
+    fn update(&mut self, asked: &Topics, found: BTreeMap<String, TopicView>) {
+        match asked {
+            Topics::All => self.topics = found,
+            Topics::Named(names) => {
+                names.iter().for_each(|name| drop(self.topics.remove(&**name)));
+                self.topics.extend(found);
+            }
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct View {
     nodes: BTreeMap<Node, NodeView>,
-    /// When [`refresh`] was last called.
-    wanted: Time,
-    /// When any node was last asked.
-    polled: Option<Instant>,
+    pub(super) polls: Polls,
     /// The active controller, with its epoch if it has one.
     controller: Option<(Node, Option<i32>)>,
     /// The partitions that may have had no leader since [`super::hanging`] last looked at them.
@@ -69,21 +74,6 @@ pub(super) struct View {
 }
 
 impl View {
-    /// With many topics the nodes are asked in turn, unless someone waits for all of them. One that does not respond loses its turn.
-    fn takes_turn(&mut self, node: Node, interval: Duration) -> bool {
-        let Some(own) = self.nodes.get(&node) else { return true };
-        if own.topics.len() <= FEW_TOPICS || own.failure.is_some() || own.requested < self.wanted {
-            return true;
-        }
-        let is_first = self
-            .nodes
-            .values()
-            .all(|it| it.is_asked || it.failure.is_some() || it.requested >= own.requested);
-        let is_due = is_first && self.polled.is_none_or(|then| then.elapsed() >= interval);
-        self.polled = is_due.then(Instant::now).or(self.polled);
-        is_due
-    }
-
     /// An epoch that nobody saw counts as one without a leader.
     fn note_leaderless(&mut self, node: Node, topics: &BTreeMap<String, TopicView>) {
         for (name, topic) in topics {
@@ -141,6 +131,12 @@ impl View {
         all().map(|(_, view)| view).max_by_key(|view| (view.epoch, agreeing(view)))
     }
 
+    /// Like [`Self::newest`], and keeps the partition among those that are asked for most often.
+    pub(super) fn follow(&mut self, partition: &Partition) -> Option<&PartitionView> {
+        self.polls.note_use(&partition.name);
+        self.newest(&partition.topic, partition.index)
+    }
+
     /// Whether a partition has enough replicas to be written without this node. Its ISR may have shrunk to that node just before it was lost.
     pub(super) fn survives(&self, topic: &str, index: i32, lost: Node) -> bool {
         let others = self.nodes.iter().filter(|(node, _)| **node != lost);
@@ -194,7 +190,10 @@ impl View {
     }
 
     /// The leaders of these partitions, the coordinators and the controller.
-    pub(super) fn leaders(&self, partitions: &[Partition]) -> BTreeMap<String, Node> {
+    pub(super) fn leaders(&mut self, partitions: &[Partition]) -> BTreeMap<String, Node> {
+        for name in partitions.iter().map(|one| &one.name).chain(&INTERNAL_TOPICS.map(Str::from)) {
+            self.polls.note_use(name);
+        }
         let internal = INTERNAL_TOPICS.into_iter().flat_map(|name| (0..3).map(move |index| (name, index)));
         let all = partitions.iter().map(|one| (one.topic.as_str(), one.index)).chain(internal);
         let leader = |(topic, index): (&str, i32)| {
@@ -276,14 +275,11 @@ pub(super) async fn health(shared: &Shared) -> Result<(), String> {
     lock(&shared.view).problem(&shared.context.nodes())
 }
 
-/// Waits until a new request to each node has ended.
+/// Waits until a new request for all topics has ended at each node.
 pub(super) async fn refresh(shared: &Shared) {
     let (since, nodes) = (shared.context.recorder.now(), shared.context.nodes());
-    lock(&shared.view).wanted = since;
-    while nodes
-        .iter()
-        .any(|node| lock(&shared.view).nodes.get(node).is_none_or(|view| view.requested < since))
-    {
+    lock(&shared.view).polls.wanted = since;
+    while !nodes.iter().all(|node| lock(&shared.view).polls.has_listed(*node, since)) {
         sleep(POLL / 4).await;
     }
 }
@@ -293,26 +289,31 @@ pub(super) async fn poll(mut client: Client, node: Node) {
     let shared = std::sync::Arc::clone(&client.shared);
     let interval = POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown };
     loop {
-        while !lock(&shared.view).takes_turn(node, interval) {
+        let Some(asked) = lock(&shared.view).polls.begin(node, interval) else {
             sleep(POLL / 4).await;
-        }
-        lock(&shared.view).nodes.entry(node).and_modify(|view| view.is_asked = true);
+            continue;
+        };
+        // The history needs every change, and older brokers create a topic that is named.
+        let is_recorded = !shared.context.recorder.is_closed();
+        let asked = if is_recorded || !shared.support().is_current { Topics::All } else { asked };
         let requested = shared.context.recorder.now();
-        let result = metadata(&mut client, node).await;
+        let result = metadata(&mut client, node, &asked).await;
         client.report(node, "Metadata", &result);
         {
             let mut all = lock(&shared.view);
-            let view = all.nodes.entry(node).or_default();
-            (view.requested, view.is_asked, view.failure) =
-                (requested, false, result.as_ref().err().cloned());
-            if let Ok(response) = result {
+            all.nodes.entry(node).or_default().failure = result.as_ref().err().cloned();
+            let count = result.ok().map(|response| {
                 let topics = topics(&client, &response);
-                record_changes(&client, node, requested, &view.topics, &topics);
-                all.note_leaderless(node, &topics);
+                if is_recorded {
+                    record_changes(&client, node, requested, &all.nodes[&node].topics, &topics);
+                    all.note_leaderless(node, &topics);
+                }
                 let view = all.nodes.entry(node).or_default();
                 view.brokers = response.brokers.iter().map(|it| client.node_of(it.node_id)).collect();
-                view.topics = topics;
-            }
+                view.update(&asked, topics);
+                view.topics.len()
+            });
+            all.polls.end(node, requested, &asked, count);
         }
         sleep(interval).await;
     }
@@ -335,9 +336,10 @@ pub(super) async fn poll_controller(mut client: Client) {
                     .find(|one| one.error_code == 0);
                 quorum.map(|quorum| (quorum.leader_id, Some(quorum.leader_epoch)))
             }
-            Err(failure) if failure.is_unsupported() => {
-                metadata(&mut client, node).await.ok().map(|response| (response.controller_id, None))
-            }
+            Err(failure) if failure.is_unsupported() => metadata(&mut client, node, &Topics::All)
+                .await
+                .ok()
+                .map(|response| (response.controller_id, None)),
             Err(_) => None,
         };
         let found = found.and_then(|(id, epoch)| Some((client.node_of(id)?, epoch)));
@@ -371,7 +373,7 @@ pub(super) async fn record_partition(
     partition: &Partition,
 ) -> Result<(), Failure> {
     let start = client.shared.context.recorder.now();
-    let response = metadata(client, node).await?;
+    let response = metadata(client, node, &Topics::All).await?;
     let after = topics(client, &response);
     let mut before = after.clone();
     before
@@ -381,9 +383,13 @@ pub(super) async fn record_partition(
     Ok(())
 }
 
-async fn metadata(client: &mut Client, node: Node) -> Result<MetadataResponse, Failure> {
-    // Naming a topic may create it. In version 0 an empty list stands for all.
-    let topics = (client.version::<MetadataRequest>(node, i16::MAX).await? == 0).then(Vec::new);
+async fn metadata(client: &mut Client, node: Node, asked: &Topics) -> Result<MetadataResponse, Failure> {
+    let topic = |name: &Str| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() };
+    let topics = match asked {
+        // In version 0 an empty list stands for all.
+        Topics::All => (client.version::<MetadataRequest>(node, i16::MAX).await? == 0).then(Vec::new),
+        Topics::Named(names) => Some(names.iter().map(topic).collect()),
+    };
     client
         .ask(
             node,
@@ -472,37 +478,5 @@ fn record_changes(
                 }));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Each node was last asked at the time of its number.
-    fn view(topics: usize) -> View {
-        let topics = BTreeMap::from_iter((0..topics).map(|name| (name.to_string(), TopicView::default())));
-        let node = |node: u8| {
-            (node.into(), NodeView { requested: node.into(), topics: topics.clone(), ..NodeView::default() })
-        };
-        View { nodes: [1, 2, 3].map(node).into(), ..View::default() }
-    }
-
-    fn asked(mut view: View) -> Vec<Node> {
-        [3, 2, 1].into_iter().filter(|node| view.takes_turn(*node, Duration::MAX)).collect()
-    }
-
-    #[test]
-    fn nodes_with_many_topics_are_asked_in_turn_unless_someone_waits_for_all() {
-        assert_eq!(asked(view(FEW_TOPICS)), [3, 2, 1]);
-        assert_eq!(asked(view(FEW_TOPICS + 1)), [1]);
-        assert_eq!(asked(View { wanted: 4, ..view(FEW_TOPICS + 1) }), [3, 2, 1]);
-    }
-
-    #[test]
-    fn node_that_hangs_loses_its_turn() {
-        let mut view = view(FEW_TOPICS + 1);
-        view.nodes.entry(1).or_default().is_asked = true;
-        assert_eq!(asked(view), [2]);
     }
 }

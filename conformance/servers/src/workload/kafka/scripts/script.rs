@@ -255,7 +255,7 @@ impl Script {
             return Box::pin(std::future::pending());
         }
         let (shared, partition) = (Arc::clone(&self.client.shared), self.partition.clone());
-        let leader = move || lock(&shared.view).newest(&partition.topic, partition.index)?.leader;
+        let leader = move || lock(&shared.view).follow(&partition)?.leader;
         Box::pin(async move {
             while leader().is_none_or(|leader| leader == node) {
                 sleep_ms(500).await;
@@ -265,6 +265,8 @@ impl Script {
 
     pub(super) async fn route(&mut self, to: To, node: Option<Node>) -> Result<Node, Failure> {
         self.client.avoided = self.attempt.isolated();
+        // Any request may create or move the partition.
+        lock(&self.client.shared.view).polls.note_use(&self.partition.name);
         match (node, to) {
             (Some(node), _) => Ok(node),
             (None, To::Any) => Ok(self.client.any_node()),
