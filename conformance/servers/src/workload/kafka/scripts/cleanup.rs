@@ -42,6 +42,11 @@ impl Script {
             Some(nodes) => self.create_replicas(nodes, &config).await,
             None => self.create(&config).await,
         };
+        self.unless_segments_are_refused(created).await
+    }
+
+    /// Leaves the script out if its topic was refused for its small segments. Any other refusal is wrong.
+    pub(super) async fn unless_segments_are_refused(&mut self, created: Step) -> Step {
         if matches!(&created, Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG")) {
             needs(!self.refuses(&[SEGMENTS]).await? || self.refuses(&[]).await?, "small segments")?;
         }

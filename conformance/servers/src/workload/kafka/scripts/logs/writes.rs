@@ -10,10 +10,10 @@ use highwater_wire::{ErrorCode, Str};
 use super::model::{Batch, Kind, Model};
 use crate::client::now;
 use crate::workload::kafka::scripts::records::compressed;
-use crate::workload::kafka::scripts::script::{HOUR_MS, LONG_MS, Script, needs};
+use crate::workload::kafka::scripts::script::{HOUR_MS, LONG_MS, Script};
 use crate::workload::kafka::scripts::transactions;
 use crate::workload::kafka::txn_producer::OLD_PRODUCE;
-use crate::workload::scripts::{End, Step, same};
+use crate::workload::scripts::{Step, same};
 
 /// How long a leader that is cut off gets to acknowledge something wrongly.
 const WAIT_MS: i32 = 100;
@@ -47,12 +47,8 @@ impl Log {
             ("index.interval.bytes", ["1", "300"][rng.usize(..2)]),
         ];
         let drawn = Vec::from_iter(drawn.into_iter().filter(|it| config.iter().all(|own| own.0 != it.0)));
-        match s.create_replicas(nodes, &[config, &drawn].concat()).await {
-            Err(End::Wrong { found, .. }) if found.contains("INVALID_CONFIG") => {
-                needs(false, "small segments")?
-            }
-            result => result?,
-        }
+        let created = s.create_replicas(nodes, &[config, &drawn].concat()).await;
+        s.unless_segments_are_refused(created).await?;
         let (model, first_time) = (Model::default(), now() + HOUR_MS / 2);
         let mut log =
             Self { model, rng, producers: Vec::new(), has_exact_times: true, first_time, value_bytes };
