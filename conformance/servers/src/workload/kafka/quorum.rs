@@ -21,6 +21,9 @@ pub(super) async fn skip_epoch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> 
         return Ok(Err(Reason::needs("a cluster with three voters, proxies, kills and cuts")));
     }
     kafka.await_health(nemesis).await?;
+    if lock(&kafka.shared.view).has_zookeeper_controller() {
+        return Ok(Err(Reason::needs("a KRaft quorum")));
+    }
     let controller = || lock(&kafka.shared.view).controller();
     let Some(first) = controller() else { return Ok(Err("the controller is not a broker".into())) };
     nemesis.isolate(&[first])?;

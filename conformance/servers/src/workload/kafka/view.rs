@@ -150,6 +150,11 @@ impl View {
         self.controller.map(|(node, _)| node)
     }
 
+    /// Only a controller on ZooKeeper is named without an epoch.
+    pub(super) fn has_zookeeper_controller(&self) -> bool {
+        matches!(self.controller, Some((_, None)))
+    }
+
     pub(super) fn topic(&self, topic: &str) -> Option<&TopicView> {
         self.nodes
             .values()
