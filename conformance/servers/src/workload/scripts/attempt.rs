@@ -94,6 +94,8 @@ pub(in crate::workload) enum End {
     Unsupported(String),
     /// This cluster lacks something that another seed may draw.
     NotDrawn(&'static str),
+    /// A timeout of the servers ran out before the script had come to its check.
+    TooSlow,
 }
 
 pub(in crate::workload) type Step<T = ()> = Result<T, End>;

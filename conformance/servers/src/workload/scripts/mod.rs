@@ -20,7 +20,7 @@ pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
 };
 pub(super) use pending::{ATTEMPTS_MAX, is_violation};
-use pending::{Pending, Verdict, new};
+use pending::{Pending, TOO_SLOW, Verdict, new};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
@@ -84,7 +84,9 @@ async fn judge<W: Scripted>(
 ) -> Result<(), Stop> {
     let statuses = &workload.context().statuses;
     let (mut may_hurry, mut has_stalled) = (true, false);
+    let mut too_slow = Vec::new();
     for attempt in 1..=ATTEMPTS_MAX {
+        all.append(&mut too_slow);
         let judged = all.len();
         nemesis.show(&format!("attempt {attempt} at {judged} of the scripts"));
         let mut companions: Vec<_> = all.iter().flat_map(|one| one.suspects.clone()).collect();
@@ -101,6 +103,10 @@ async fn judge<W: Scripted>(
             match script.count(attempt, progress) {
                 Verdict::Undecided => all.push(script),
                 Verdict::LeftOut(reason) => statuses.record_script(&script.name, Some(reason)),
+                Verdict::TooSlow => {
+                    statuses.record_script(&script.name, Some(TOO_SLOW.into()));
+                    too_slow.push(script);
+                }
                 Verdict::Passed => {
                     statuses.record_script(&script.name, None);
                     script.last.inspect(|last| statuses.note(format!("{PASSED_LATER}{last}")));

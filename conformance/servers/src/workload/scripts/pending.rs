@@ -12,10 +12,14 @@ const WRONG_AT_ANY_STEP: usize = 5;
 const WAITS_IN_VAIN: usize = 2;
 pub(in crate::workload) const ATTEMPTS_MAX: usize = 6;
 
+pub(super) const TOO_SLOW: &str = "the servers responded too slowly";
+
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Passed,
     LeftOut(Reason),
+    /// It is left out, unless other scripts need another attempt. Fewer run in that one, so it may then be in time.
+    TooSlow,
     /// It needs another attempt.
     Undecided,
     Failed {
@@ -65,6 +69,12 @@ impl<S> Pending<S> {
             Some(Err(End::Unsupported(why))) => return self.leave_out(why.into()),
             Some(Err(End::NotDrawn(what))) => {
                 return self.leave_out(Reason::Needs(format!("a cluster with {what}")));
+            }
+            Some(Err(End::TooSlow)) => {
+                return match self.leave_out(TOO_SLOW.into()) {
+                    Verdict::LeftOut(_) => Verdict::TooSlow,
+                    verdict => verdict,
+                };
             }
             Some(Err(End::Wrong { step, found })) => {
                 let steps =
@@ -153,6 +163,14 @@ mod tests {
             after(false, vec![wrong(), left_out(), wrong(), wrong()]).0,
             Verdict::Failed { .. }
         ));
+    }
+
+    #[test]
+    fn slow_attempt_clears_no_failure() {
+        assert_eq!(after(false, vec![Err(End::TooSlow)]).0, Verdict::TooSlow);
+        let (verdict, doubt) = after(false, vec![wrong(), Err(End::TooSlow)]);
+        assert_eq!(verdict, Verdict::Undecided);
+        assert!(doubt.contains(TOO_SLOW), "{doubt}");
     }
 
     #[test]

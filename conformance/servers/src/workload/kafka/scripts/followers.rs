@@ -64,7 +64,7 @@ impl Pace {
     /// A leader may drop a follower after a slow round.
     fn require_kept(&self, follower: &str, is_dropped: bool) -> Step {
         if is_dropped && self.longest.max(self.began.elapsed()) > INTERVAL_MAX {
-            return Err(End::NotDrawn("prompt responses"));
+            return Err(End::TooSlow);
         }
         same(&format!("whether the leader drops {follower} from the ISR"), is_dropped, false)
     }

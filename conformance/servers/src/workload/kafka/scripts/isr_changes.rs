@@ -229,7 +229,7 @@ pub(super) async fn fetch_backoff(s: &mut Script) -> Step {
     let further = s.attempt.add_rule(&failure)?;
     s.append_uncommitted("a", 1).await?;
     if !first.matches().await {
-        return Err(End::NotDrawn("prompt responses"));
+        return Err(End::TooSlow);
     }
     sleep_ms(BACKOFF_MS as u64 / 2).await;
     if further.has_matched() {

@@ -54,7 +54,7 @@ async fn await_end(s: &mut Script, end: i64) -> Step {
 
 async fn write(mut s: Script, request: ProduceRequest, expected: ErrorCode) -> Step {
     match s.once(s.attempt.roles()?.spare, request, LONG_MS).await?.map(|it| it.0) {
-        Some(ErrorCode::NOT_ENOUGH_REPLICAS) => Err(End::NotDrawn("prompt responses")),
+        Some(ErrorCode::NOT_ENOUGH_REPLICAS) => Err(End::TooSlow),
         code => same("the error of a write that waits among others", code, Some(expected)),
     }
 }

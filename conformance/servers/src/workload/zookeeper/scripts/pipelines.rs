@@ -196,7 +196,7 @@ pub(super) async fn busy_follower(s: &mut Script) -> Step {
         let is_closed = reader.is_closed().await?;
         longest = longest.max(began.elapsed());
         if is_closed && longest > PROMPT {
-            return Err(End::NotDrawn("prompt responses"));
+            return Err(End::TooSlow);
         }
         same("whether a follower that keeps up has lost its leader", is_closed, false)?;
     }
