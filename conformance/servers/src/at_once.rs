@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_conformance_suite::targets::Fault;
 
 use crate::ensemble::{runtime, wait_for_leader};
+use crate::machine::CORES;
 use crate::nodes::{Footprint, Nodes};
 use crate::ready::wait_for_brokers;
 use crate::starter::Starter;
@@ -19,7 +20,7 @@ const EXPENSIVE: Duration = Duration::from_secs(2);
 const START_PER_CORE: Duration = Duration::from_secs(2);
 
 /// Clusters mostly wait, but their timeouts are short.
-const PER_CORE_MAX: usize = 5;
+const PER_CORE_MAX: usize = 7;
 const AT_ONCE_MAX: usize = 16;
 
 impl Starter {
@@ -40,8 +41,7 @@ impl Starter {
             Some(footprint) => footprint.clone(),
             None => self.serving().map_err(|fault| refusal(&fault))?.footprint(),
         };
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let count = asked.unwrap_or_else(|| affordable(&footprint, cores, available_memory()));
+        let count = asked.unwrap_or_else(|| affordable(&footprint, *CORES, available_memory()));
         if count == 1 {
             return Ok(1);
         }
@@ -112,7 +112,7 @@ mod tests {
             let cpu_time = Duration::from_millis(milliseconds);
             affordable(&Footprint { cpu_time, memory: megabytes << 20, shared: None }, cores, Some(8 << 30))
         };
-        assert_eq!([count(0, 30, 2), count(1_000, 30, 2), count(0, 30, 64)], [10, 4, 16]);
+        assert_eq!([count(0, 30, 2), count(1_000, 30, 2), count(0, 30, 64)], [14, 4, 16]);
         assert_eq!([count(4_000, 30, 64), count(50, 1_000, 2), count(50, 9_000, 2)], [1, 2, 1]);
     }
 }

@@ -59,6 +59,7 @@ mod features;
 mod held_messages;
 mod launch;
 mod log_names;
+mod machine;
 mod nodes;
 mod offers;
 mod power_loss;

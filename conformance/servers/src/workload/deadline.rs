@@ -1,10 +1,11 @@
 //! A time limit that does not count the time in which the machine was overloaded.
 
 use std::pin::Pin;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::machine::{CORES, Load};
 
 /// The polling interval.
 pub(super) const POLL: Duration = Duration::from_millis(40);
@@ -24,9 +25,6 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One request that an election has left waiting must not use up the time.
 const ATTEMPTS_MIN: usize = 4;
-
-/// Asking for it reads several files.
-static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
 
 /// How long each server has waited for a core so far.
 type RunDelays<'a> = &'a mut dyn FnMut() -> Option<Vec<Duration>>;
@@ -144,12 +142,8 @@ fn load(starvation: Option<f64>) -> f64 {
     if highwater_net::simulation::is_active() {
         return 0.0;
     }
-    let text = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-    let count = |name: &str| {
-        text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0.0)
-    };
-    ((count("procs_running") - 1.0) / *CORES as f64).min(starvation.unwrap_or(f64::MAX))
-        + count("procs_blocked")
+    let Load { runnable, blocked, .. } = Load::now();
+    (f64::from(runnable) / *CORES as f64).min(starvation.unwrap_or(f64::MAX)) + f64::from(blocked)
 }
 
 #[cfg(test)]

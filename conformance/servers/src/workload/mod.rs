@@ -185,7 +185,11 @@ impl<T> Context<T> {
     /// Draws the time between two requests, which at full speed is up to this many milliseconds.
     fn pause(&self, rng: &mut Rng, at_most_ms: u64) -> Duration {
         let pause = Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown;
-        if simulation::is_active() { pause } else { pause.max(throttle::shortest_pause()) }
+        if simulation::is_active() {
+            return pause;
+        }
+        // A lone cluster's clients are slow already.
+        if self.is_alone { pause } else { throttle::for_load(pause) }.max(throttle::shortest_pause())
     }
 }
 

@@ -18,6 +18,7 @@ use super::recorder::lock;
 use super::round::{self, Played, Round};
 use super::sequences::Turns;
 use super::{Clusters, Workload, scripts};
+use crate::machine::CORES;
 use crate::nodes::Logs;
 
 /// The longest round in simulation, where several real clusters run at once, and where a cluster is costly.
@@ -67,10 +68,9 @@ pub(super) fn run<W: Workload>(
     clusters: &Clusters,
     request: &WorkloadRequest<'_>,
 ) -> Result<WorkloadReport, Fault> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let (name, time, at_once) = match clusters {
         Clusters::Launched(launch) => {
-            (launch.name(), LAUNCHED_TIME, request.at_once.min(W::CLUSTERS_PER_CORE * cores))
+            (launch.name(), LAUNCHED_TIME, request.at_once.min(W::CLUSTERS_PER_CORE * *CORES))
         }
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),

@@ -1,15 +1,29 @@
-//! Slows down the clients of all clusters while one takes long, so that the suite's own load cannot be the reason.
+//! Slows down the clients of all clusters, so that the suite's own load does not keep the servers from recovering.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// The shortest pause between two requests while throttled. It is far below any session timeout.
+use super::recorder::lock;
+use crate::machine::Load;
+
+/// No pause between two requests is stretched beyond this. It is far below any session timeout.
 const PAUSE: Duration = Duration::from_millis(300);
+
+/// More runnable threads than this for each core get no more requests done. They only delay each election and restart.
+const RUNNABLE_MAX: usize = 2;
+
+/// How much the pauses change with each look at the load, and in all.
+const STEP: f64 = 1.03;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+const SLOWDOWN_MAX: f64 = 3.0;
 
 /// How many throttles exist. All clusters share one machine.
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
-/// Clients are slow until it is dropped.
+static SLOWDOWN: Mutex<Slowdown> = Mutex::new(Slowdown::NONE);
+
+/// Clients are at their slowest until it is dropped.
 pub(super) struct Throttle(());
 
 impl Throttle {
@@ -30,6 +44,35 @@ pub(super) fn shortest_pause() -> Duration {
     if COUNT.load(Relaxed) > 0 { PAUSE } else { Duration::ZERO }
 }
 
+/// Stretches a client's pause while the cores are oversubscribed.
+pub(super) fn for_load(pause: Duration) -> Duration {
+    let mut slowdown = lock(&SLOWDOWN);
+    slowdown.adjust(Instant::now(), Load::now);
+    slowdown.stretch(pause)
+}
+
+struct Slowdown {
+    factor: f64,
+    sampled: Option<Instant>,
+}
+
+impl Slowdown {
+    const NONE: Self = Self { factor: 1.0, sampled: None };
+
+    fn adjust(&mut self, now: Instant, load: impl FnOnce() -> Load) {
+        if self.sampled.is_some_and(|then| now - then < SAMPLE_INTERVAL) {
+            return;
+        }
+        let Load { runnable, cores, .. } = load();
+        let step = if runnable as usize > RUNNABLE_MAX * cores { STEP } else { STEP.recip() };
+        (self.factor, self.sampled) = ((self.factor * step).clamp(1.0, SLOWDOWN_MAX), Some(now));
+    }
+
+    fn stretch(&self, pause: Duration) -> Duration {
+        pause.mul_f64(self.factor).min(PAUSE).max(pause)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -41,5 +84,25 @@ mod tests {
         assert_eq!(shortest_pause(), PAUSE);
         drop(second);
         assert_eq!(shortest_pause(), Duration::ZERO);
+    }
+
+    /// What becomes of three pauses after ten seconds on two cores, if the load depends on the slowdown in this way.
+    fn pauses(slowdown: &mut Slowdown, runnable: impl Fn(f64) -> u32) -> [u128; 3] {
+        let start = slowdown.sampled.unwrap_or_else(Instant::now);
+        for now in (0..1000).map(|step| start + Duration::from_millis(10 * step)) {
+            let load = Load { runnable: runnable(slowdown.factor), blocked: 0, cores: 2 };
+            slowdown.adjust(now, || load);
+        }
+        [50, 200, 1000].map(|pause| slowdown.stretch(Duration::from_millis(pause)).as_millis())
+    }
+
+    #[test]
+    fn pauses_grow_only_as_far_as_the_load_requires_and_never_near_a_session_timeout() {
+        let mut slowdown = Slowdown::NONE;
+        assert_eq!(pauses(&mut slowdown, |_| 4), [50, 200, 1000]);
+        assert_eq!(pauses(&mut slowdown, |_| 20), [150, 300, 1000]);
+        let [shortest, ..] = pauses(&mut slowdown, |factor| if factor < 2.0 { 20 } else { 1 });
+        assert!(shortest.abs_diff(100) <= 3, "{shortest}");
+        assert_eq!(pauses(&mut slowdown, |_| 0), [50, 200, 1000]);
     }
 }
