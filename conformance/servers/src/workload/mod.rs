@@ -133,6 +133,9 @@ impl From<Fault> for Stop {
     }
 }
 
+/// A race in a real server may give a fatal error for a valid request. So one counts only if it comes in this many different seconds.
+const FATAL_SECONDS: usize = 5;
+
 /// Whether a sequence of faults was played to its end, or why not.
 type Completed = Result<(), Reason>;
 

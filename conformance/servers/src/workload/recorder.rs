@@ -123,6 +123,11 @@ impl<T> Recorder<T> {
         lock(&self.recorded).operations.len()
     }
 
+    /// Looks at the operations that have ended.
+    pub(super) fn inspect<R>(&self, look: impl FnOnce(&[Operation<T>]) -> R) -> R {
+        look(&lock(&self.recorded).operations)
+    }
+
     /// What [`Self::take`] would return if all clients ended now.
     pub(super) fn so_far(&self) -> Vec<Operation<T>>
     where

@@ -11,8 +11,8 @@ use highwater_wire::{ApiKey, ErrorCode, messages as m};
 use super::Shared;
 use super::client::Failure;
 use super::scripts::Request;
-use crate::workload::Requirement;
 use crate::workload::recorder::lock;
+use crate::workload::{FATAL_SECONDS, Requirement};
 
 const RETRIABLE: Requirement = ("clients/errors/1", "an error that Kafka's clients retry for this request");
 
@@ -39,9 +39,6 @@ const CAUSED: &[ErrorCode] = &[
     ErrorCode::INVALID_TRANSACTION_TIMEOUT,
     ErrorCode::INVALID_TIMESTAMP,
 ];
-
-/// A race in Kafka may give UNKNOWN_SERVER_ERROR. So a fatal error counts only if one API gives it in this many different seconds.
-const SECONDS_MAX: usize = 5;
 
 /// The seconds in which each API has given each unexpected error.
 #[derive(Debug, Default)]
@@ -81,7 +78,7 @@ impl Unexpected {
         match (seconds.insert(second), seconds.len()) {
             (true, 1) if never.contains(&code) => Verdict::Untranslated,
             (true, 1) => Verdict::Warning,
-            (true, SECONDS_MAX) if is_fatal && !is_of_members => Verdict::Persistent,
+            (true, FATAL_SECONDS) if is_fatal && !is_of_members => Verdict::Persistent,
             _ => Verdict::Fine,
         }
     }
@@ -101,7 +98,7 @@ pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, i
         Verdict::Warning => context.statuses.note(format!("warning: {}", found())),
         Verdict::Untranslated => context.statuses.violate(RETRIABLE, found()),
         Verdict::Persistent => {
-            let found = format!("{}. This API gave that error in {SECONDS_MAX} different seconds", found());
+            let found = format!("{}. This API gave that error in {FATAL_SECONDS} different seconds", found());
             context.statuses.violate(RETRIABLE, found);
         }
     }

@@ -9,6 +9,7 @@ mod codec;
 mod connection;
 mod corruption;
 mod ending;
+mod errors;
 mod idle_watchers;
 mod limits;
 mod peers;
@@ -332,6 +333,7 @@ impl Workload for ZooKeeper {
         if self.context.is_shared {
             return Ok(());
         }
+        self.judge_errors();
         early_end::close_history(&self.context, nemesis)?;
         self.damage_files(nemesis).await?;
         scripts::run(&mut self, nemesis).await?;

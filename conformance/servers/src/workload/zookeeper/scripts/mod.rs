@@ -33,7 +33,8 @@ pub(super) use words::{metric, number};
 /// Earlier releases lack some requests, and check fewer ACLs.
 pub(super) const CURRENT: (u32, u32) = (3, 9);
 
-const ZNODES: Requirement = ("clients/responses/6", "that requests about znodes get ZooKeeper's responses");
+pub(super) const ZNODES: Requirement =
+    ("clients/responses/6", "that requests about znodes get ZooKeeper's responses");
 const ACLS: Requirement = ("clients/responses/7", "that ACLs allow and deny what they do in ZooKeeper");
 pub(super) const SESSIONS: Requirement =
     ("clients/responses/8", "that sessions, connections and their watches behave as in ZooKeeper");
