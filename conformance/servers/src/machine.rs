@@ -6,15 +6,16 @@ use std::sync::LazyLock;
 pub(crate) static CORES: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
 
-/// The threads of the whole machine at one moment, also outside a container. There are none without Linux's `/proc`.
+/// That of the whole machine, also outside a container. There is none without Linux's `/proc`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Load {
-    /// How many run or wait for a core, other than the caller.
+    /// How many threads run or wait for a core, other than the caller.
     pub(crate) runnable: u32,
     /// How many wait for a disk.
     pub(crate) blocked: u32,
-    /// The machine's, which may be more than [`CORES`].
-    pub(crate) cores: usize,
+    /// The clock ticks that the cores have worked so far, and those in which they had nothing to do.
+    pub(crate) busy_ticks: u64,
+    pub(crate) idle_ticks: u64,
 }
 
 impl Load {
@@ -23,13 +24,24 @@ impl Load {
     }
 
     fn parse(stat: &str) -> Self {
-        let values = |name: &'static str| stat.lines().filter_map(move |line| line.strip_prefix(name));
-        let count = |name| values(name).find_map(|value| value.trim().parse().ok()).unwrap_or(0_u32);
+        let line = |name| stat.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+        let count = |name| line(name).trim().parse().unwrap_or(0_u32);
+        let mut ticks = line("cpu ").split_whitespace().map(|ticks| ticks.parse().unwrap_or(0_u64));
+        let [user, nice, system, idle, iowait, irq, softirq, steal] =
+            [(); 8].map(|()| ticks.next().unwrap_or(0));
         Self {
             runnable: count("procs_running").saturating_sub(1),
             blocked: count("procs_blocked"),
-            cores: values("cpu").filter(|rest| !rest.starts_with(' ')).count(),
+            busy_ticks: user + nice + system + irq + softirq + steal,
+            idle_ticks: idle + iowait,
         }
+    }
+
+    /// The share of their time that the cores have worked since then.
+    pub(crate) fn utilisation_since(self, earlier: Self) -> f64 {
+        let busy = self.busy_ticks.saturating_sub(earlier.busy_ticks);
+        let idle = self.idle_ticks.saturating_sub(earlier.idle_ticks);
+        busy as f64 / (busy + idle).max(1) as f64
     }
 }
 
@@ -38,9 +50,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn load_counts_neither_the_caller_nor_the_sum_of_the_cores() {
-        let stat = "cpu  9 0 9\ncpu0 4 0 4\ncpu1 5 0 5\nctxt 70\nprocs_running 6\nprocs_blocked 1\n";
-        assert_eq!(Load::parse(stat), Load { runnable: 5, blocked: 1, cores: 2 });
+    fn waits_for_a_disk_are_idle_time_and_the_caller_is_no_load() {
+        let stat = "cpu  40 1 30 20 5 1 1 2 9 9\ncpu0 4 0 4\nctxt 70\nprocs_running 6\nprocs_blocked 1\n";
+        let load = Load::parse(stat);
+        assert_eq!(load, Load { runnable: 5, blocked: 1, busy_ticks: 75, idle_ticks: 25 });
+        assert_eq!(load.utilisation_since(Load { busy_ticks: 70, idle_ticks: 10, ..load }), 0.25);
+    }
+
+    #[test]
+    fn machine_without_proc_is_idle() {
         assert_eq!(Load::parse(""), Load::default());
+        assert_eq!(Load::default().utilisation_since(Load::default()), 0.0);
     }
 }

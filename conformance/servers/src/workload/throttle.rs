@@ -10,12 +10,12 @@ use crate::machine::Load;
 /// No pause between two requests is stretched beyond this. It is far below any session timeout.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// More runnable threads than this for each core get no more requests done. They only delay each election and restart.
-const RUNNABLE_MAX: usize = 2;
+/// Busier cores get hardly more requests done, and each election and restart has to queue for them.
+const UTILISATION_MAX: f64 = 0.9;
 
 /// How much the pauses change with each look at the load, and in all.
-const STEP: f64 = 1.03;
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+const STEP: f64 = 1.15;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 const SLOWDOWN_MAX: f64 = 3.0;
 
 /// How many throttles exist. All clusters share one machine.
@@ -44,7 +44,7 @@ pub(super) fn shortest_pause() -> Duration {
     if COUNT.load(Relaxed) > 0 { PAUSE } else { Duration::ZERO }
 }
 
-/// Stretches a client's pause while the cores are oversubscribed.
+/// Stretches a client's pause while the cores are fully used.
 pub(super) fn for_load(pause: Duration) -> Duration {
     let mut slowdown = lock(&SLOWDOWN);
     slowdown.adjust(Instant::now(), Load::now);
@@ -53,19 +53,20 @@ pub(super) fn for_load(pause: Duration) -> Duration {
 
 struct Slowdown {
     factor: f64,
-    sampled: Option<Instant>,
+    sampled: Option<(Instant, Load)>,
 }
 
 impl Slowdown {
     const NONE: Self = Self { factor: 1.0, sampled: None };
 
     fn adjust(&mut self, now: Instant, load: impl FnOnce() -> Load) {
-        if self.sampled.is_some_and(|then| now - then < SAMPLE_INTERVAL) {
+        if self.sampled.is_some_and(|(then, _)| now - then < SAMPLE_INTERVAL) {
             return;
         }
-        let Load { runnable, cores, .. } = load();
-        let step = if runnable as usize > RUNNABLE_MAX * cores { STEP } else { STEP.recip() };
-        (self.factor, self.sampled) = ((self.factor * step).clamp(1.0, SLOWDOWN_MAX), Some(now));
+        let load = load();
+        let Some((_, earlier)) = self.sampled.replace((now, load)) else { return };
+        let step = if load.utilisation_since(earlier) > UTILISATION_MAX { STEP } else { STEP.recip() };
+        self.factor = (self.factor * step).clamp(1.0, SLOWDOWN_MAX);
     }
 
     fn stretch(&self, pause: Duration) -> Duration {
@@ -86,11 +87,12 @@ mod tests {
         assert_eq!(shortest_pause(), Duration::ZERO);
     }
 
-    /// What becomes of three pauses after ten seconds on two cores, if the load depends on the slowdown in this way.
-    fn pauses(slowdown: &mut Slowdown, runnable: impl Fn(f64) -> u32) -> [u128; 3] {
-        let start = slowdown.sampled.unwrap_or_else(Instant::now);
-        for now in (0..1000).map(|step| start + Duration::from_millis(10 * step)) {
-            let load = Load { runnable: runnable(slowdown.factor), blocked: 0, cores: 2 };
+    /// What becomes of three pauses after ten seconds, if the cores are busy for this percentage of the time at each slowdown.
+    fn pauses(slowdown: &mut Slowdown, busy: impl Fn(f64) -> u64) -> [u128; 3] {
+        let (start, mut load) = slowdown.sampled.unwrap_or_else(|| (Instant::now(), Load::default()));
+        for now in (1..=1000).map(|step| start + Duration::from_millis(10 * step)) {
+            load.busy_ticks += busy(slowdown.factor);
+            load.idle_ticks += 100 - busy(slowdown.factor);
             slowdown.adjust(now, || load);
         }
         [50, 200, 1000].map(|pause| slowdown.stretch(Duration::from_millis(pause)).as_millis())
@@ -99,10 +101,10 @@ mod tests {
     #[test]
     fn pauses_grow_only_as_far_as_the_load_requires_and_never_near_a_session_timeout() {
         let mut slowdown = Slowdown::NONE;
-        assert_eq!(pauses(&mut slowdown, |_| 4), [50, 200, 1000]);
-        assert_eq!(pauses(&mut slowdown, |_| 20), [150, 300, 1000]);
-        let [shortest, ..] = pauses(&mut slowdown, |factor| if factor < 2.0 { 20 } else { 1 });
-        assert!(shortest.abs_diff(100) <= 3, "{shortest}");
+        assert_eq!(pauses(&mut slowdown, |_| 85), [50, 200, 1000]);
+        assert_eq!(pauses(&mut slowdown, |_| 100), [150, 300, 1000]);
+        let [shortest, ..] = pauses(&mut slowdown, |factor| if factor < 2.0 { 100 } else { 50 });
+        assert!((85..=115).contains(&shortest), "{shortest}");
         assert_eq!(pauses(&mut slowdown, |_| 0), [50, 200, 1000]);
     }
 }
