@@ -132,10 +132,21 @@ impl Cluster {
         BeginQuorumEpochRequest { cluster_id: Some(self.id.clone()), voter_id, topics, ..Default::default() }
     }
 
+    /// The node is the only successor.
     pub(super) fn end(&self, leader: Replica, leader_epoch: i32) -> EndQuorumEpochRequest {
+        self.end_with(&[self.leader], leader, leader_epoch)
+    }
+
+    pub(super) fn end_with(
+        &self,
+        successors: &[Replica],
+        leader: Replica,
+        leader_epoch: i32,
+    ) -> EndQuorumEpochRequest {
         use end_quorum_epoch::request::{PartitionData, ReplicaInfo, TopicData};
-        let preferred_candidates =
-            vec![ReplicaInfo { candidate_id: self.leader.id, candidate_directory_id: self.leader.directory }];
+        let candidate =
+            |it: &Replica| ReplicaInfo { candidate_id: it.id, candidate_directory_id: it.directory };
+        let preferred_candidates = successors.iter().map(candidate).collect();
         let part =
             PartitionData { leader_id: leader.id, leader_epoch, preferred_candidates, ..Default::default() };
         let topics = vec![TopicData { topic_name: METADATA_LOG, partitions: vec![part] }];

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::followers::observer;
 use super::leaders::FETCHES_SNAPSHOTS;
 use super::listeners::{Body, Request};
+use super::messages::Replica;
 use super::others::{Attempt, Miss, Others, QUIET};
 use super::snapshots::{PART, REPLACES};
 use super::voters::ANNOUNCES;
@@ -24,6 +25,9 @@ const LEADS_ON: Requirement =
 /// A shorter fetch timeout is taken for this one, so that a part of it is still enough for a request.
 const FETCH_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
+/// How many of a leader's successors have become voters in a part of the log that the node lacks.
+const LATER_VOTERS: i32 = 12;
+
 /// The time between a rival's candidacies.
 const RIVALRY: Duration = Duration::from_millis(250);
 
@@ -34,8 +38,19 @@ pub(super) async fn play_fetches(others: &mut Others, nemesis: &mut Nemesis<'_, 
     let timeout = others
         .step(nemesis, CAMPAIGNS, "give up a leader that refuses its fetches", Others::refuse_fetches)
         .await?;
-    let succeed = async |others: &mut Others| others.resign(timeout / 2).await;
+    let (node, other) = (others.cluster.leader, others.cluster.followers[1]);
+    let succeed = async |others: &mut Others| others.resign(&[node], timeout / 2).await;
     others.step(nemesis, SUCCEEDS, "succeed a leader that resigns", succeed).await?;
+    // The backoff is exponential in the places before and behind the node, and must be bounded in both.
+    let many = Vec::from_iter((0..LATER_VOTERS).map(observer));
+    for (place, successors) in [
+        ("as the second of many successors", [&[other, node], &many[..]].concat()),
+        ("as the last of many successors", [&[other], &many[..], &[node]].concat()),
+        ("although it is no successor", vec![other]),
+    ] {
+        let wait = async |others: &mut Others| others.resign(&successors, PATIENCE).await;
+        others.step(nemesis, CAMPAIGNS, &format!("campaign {place} of a leader that resigns"), wait).await?;
+    }
     let announce = async |others: &mut Others| {
         others.elect().await?;
         let request =
@@ -88,10 +103,10 @@ impl Others {
     }
 
     /// The leader has just served a fetch.
-    async fn resign(&mut self, limit: Duration) -> Attempt {
+    async fn resign(&mut self, successors: &[Replica], limit: Duration) -> Attempt {
         self.lead_and_append().await?;
         sleep(QUIET).await;
-        self.tell(self.cluster.end(self.cluster.followers[0], self.epoch)).await?;
+        self.tell(self.cluster.end_with(successors, self.cluster.followers[0], self.epoch)).await?;
         self.await_campaign(limit).await
     }
 
