@@ -32,6 +32,8 @@ pub(super) enum Held {
     Logs,
     /// Likewise, but the first flush is only slow. What arrives during it must wait for the next.
     LogsAfterFirst,
+    /// These files.
+    Chosen(fn(&Path) -> bool),
     /// Nothing is held, and these files get errors. See [`Disk::fail`].
     Failing(DiskError, fn(&Path) -> bool),
 }
@@ -105,6 +107,7 @@ impl<P: Protocol> Disk<P> {
             Held::All => (any_file, None),
             Held::Logs => (is_log, None),
             Held::LogsAfterFirst => (is_log, Some(SLOW_FLUSH)),
+            Held::Chosen(chosen) => (chosen, None),
             Held::Failing(error, chosen) => return self.fail(error, chosen),
         };
         let stall = Stall::begin(&self.processes, STALL_MAX, chosen, first);

@@ -37,6 +37,7 @@ mod settling;
 mod shutdown;
 mod strict_offsets;
 mod support;
+mod timed_flushes;
 mod topic_settings;
 mod topics;
 mod transactions;

@@ -4,6 +4,7 @@ use highwater_conformance_history::kafka::Op;
 use highwater_conformance_suite::targets::Capability;
 
 use super::scripts::{BROKER, SETTING_SCRIPTS, TOPICS, other_settings};
+use super::timed_flushes::{self, SCHEDULER};
 use super::topic_settings::describe;
 use super::{Kafka, reconfiguration};
 use crate::workload::scripts::run_apart;
@@ -18,6 +19,9 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     } else {
         play(kafka, nemesis).await?
     };
+    if let Err(why) = &completed {
+        context.statuses.record_sequence(timed_flushes::NAME, Some(why.clone()));
+    }
     context.statuses.record_sequence("other-settings", completed.err());
     Ok(())
 }
@@ -38,9 +42,14 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     let with_former =
         |(key, value)| Some(((key, value), (key, known.iter().find(|it| it.name == key)?.value.as_deref()?)));
     let (settings, former): (Vec<(&str, &str)>, Vec<_>) =
-        other_settings(nodes.len()).into_iter().filter_map(with_former).unzip();
+        other_settings(nodes.len()).into_iter().chain([SCHEDULER]).filter_map(with_former).unzip();
     restart_with(kafka, nemesis, &settings).await?;
     run_apart(SETTING_SCRIPTS, kafka, nemesis).await?;
+    let flushed = match settings.contains(&SCHEDULER) {
+        true => timed_flushes::play(kafka, nemesis).await?,
+        false => Err(format!("the broker has no {}", SCHEDULER.0).into()),
+    };
+    context.statuses.record_sequence(timed_flushes::NAME, flushed.err());
     restart_with(kafka, nemesis, &former).await.map(Ok)
 }
 

@@ -29,7 +29,7 @@ const PADDING: usize = 100;
 const BATCHES: usize = 50;
 
 /// As one batch, the records of so many fill more than a block, also if they are compressed.
-const LARGE_BATCH: usize = 500;
+pub(super) const LARGE_BATCH: usize = 500;
 
 /// Kafka's sole voter commits just before it flushes.
 const FLUSHING: Duration = Duration::from_millis(200);
@@ -85,7 +85,8 @@ pub(super) async fn of_all_nodes(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -
 
 async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     let mut client = kafka.client("setup");
-    let partition = match create(&mut client).await {
+    pad_metadata(&mut client).await;
+    let partition = match create(&mut client, "", &[("flush.messages", "1")]).await {
         Ok(partition) => partition,
         Err(failure) => return Ok(Err(format!("a topic with flush.messages=1: {failure}").into())),
     };
@@ -132,22 +133,40 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     }
     nemesis.repair()?;
     kafka.await_health(nemesis).await?;
+    require_records(&mut client, nemesis, SURVIVES, &partition, acknowledged).await?;
+    delete(&mut client, nemesis, &partition).await.map(Ok)
+}
+
+pub(super) async fn require_records(
+    client: &mut Client,
+    nemesis: &mut Nemesis<'_, Op>,
+    requirement: Requirement,
+    partition: &Partition,
+    acknowledged: i64,
+) -> Result<(), Stop> {
     let end = async || {
-        partition.newest(&client).ok_or("no node lists its topic")?;
-        match range(&mut client, &partition).await.map_err(|failure| failure.to_string())? {
+        partition.newest(client).ok_or("no node lists its topic")?;
+        match range(client, partition).await.map_err(|failure| failure.to_string())? {
             (_, end) if end < acknowledged => {
                 Err(format!("it has {end} of {acknowledged} acknowledged records"))
             }
             _ => {
-                let (node, epoch) = partition.known_leader(&client).map_err(|failure| failure.to_string())?;
-                read_all(&mut client, node, &partition, epoch).await.map_err(|failure| failure.to_string())
+                let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
+                read_all(client, node, partition, epoch).await.map_err(|failure| failure.to_string())
             }
         }
     };
-    nemesis.require(SURVIVES, &format!("{partition} after a power loss of all nodes"), end).await?;
+    nemesis.require(requirement, &format!("{partition} after a power loss of all nodes"), end).await
+}
+
+async fn delete(
+    client: &mut Client,
+    nemesis: &mut Nemesis<'_, Op>,
+    partition: &Partition,
+) -> Result<(), Stop> {
     let delete = async || {
         let node = client.any_node();
-        match admin::delete_topic(&mut client, node, &partition).await {
+        match admin::delete_topic(client, node, partition).await {
             Ok(())
             | Err(Failure::Code(ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => {
                 Ok(())
@@ -156,28 +175,37 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
             Err(failure) => Err(failure.to_string()),
         }
     };
-    nemesis.until(&format!("the deletion of {}", partition.topic), delete).await.map(Ok)
+    nemesis.until(&format!("the deletion of {}", partition.topic), delete).await
 }
 
-fn is_own_log(path: &Path) -> bool {
+pub(super) fn is_own_log(path: &Path) -> bool {
     is_log(path) && path.parent().is_some_and(|folder| folder.to_string_lossy().contains(TOPIC))
 }
 
-async fn create(client: &mut Client) -> Result<Partition, Failure> {
-    let context = &client.shared.context;
-    let (name, replicas) = (format!("{}{TOPIC}", context.prefix), context.nodes().len());
+async fn pad_metadata(client: &mut Client) {
+    let name = format!("{}{TOPIC}", client.shared.context.prefix);
     let (padding, node) = (admin::metadata_records(&name, PADDING, 0), client.any_node());
     if let Err(failure) = client.ask(node, padding, i16::MAX, TIMEOUT).await {
         client.leave_out("padding the metadata log before a power loss", &failure);
     }
-    let config = [("flush.messages".to_owned(), "1".to_owned())].into();
+}
+
+/// Creates a topic with one partition on all nodes. [`is_own_log`] knows its files.
+pub(super) async fn create(
+    client: &mut Client,
+    suffix: &str,
+    config: &[(&str, &str)],
+) -> Result<Partition, Failure> {
+    let context = &client.shared.context;
+    let (name, replicas) = (format!("{}{TOPIC}{suffix}", context.prefix), context.nodes().len());
+    let config = config.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
     let topic = NewTopic { name, incarnation: 0, partitions: 1, replicas, config };
     let id = at_any_node(client, async |client, node| create_topic(client, node, &topic).await).await?;
     Ok(Partition::new(&topic.name, 0, id, 0, Policy::Nothing))
 }
 
 /// Writes the records of so many drawn batches as one, and returns their number.
-async fn write(client: &mut Client, partition: &Partition, draws: usize) -> Result<i64, String> {
+pub(super) async fn write(client: &mut Client, partition: &Partition, draws: usize) -> Result<i64, String> {
     let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
     let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
     let count = records.len() as i64;

@@ -7,6 +7,7 @@ use super::topics::UNCLEAN_ELECTION;
 use super::{MEMBERS_MAX, consumer_members};
 
 pub(super) const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
+pub(super) const TASK_DELAY: &str = "log.initial.task.delay.ms";
 pub(super) const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 pub(super) const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 pub(super) const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
@@ -47,7 +48,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         (TRANSACTION_REPLICAS, nodes.min(3).to_string()),
         ("transaction.state.log.min.isr", nodes.min(3).div_ceil(2).to_string()),
         ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "300".to_owned()),
-        ("log.initial.task.delay.ms", "500".to_owned()),
+        (TASK_DELAY, "500".to_owned()),
         (RETENTION_INTERVAL, "500".to_owned()),
         // Nothing is old enough to expire.
         (EXPIRY_INTERVAL, "2000".to_owned()),

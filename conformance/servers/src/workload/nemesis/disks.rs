@@ -99,9 +99,7 @@ impl<T: Protocol> Nemesis<'_, T> {
                 Ok(()) => {}
                 Err(Expiry::Due) => break,
                 Err(Expiry::Overloaded) => {
-                    return Ok(
-                        Err(format!("the machine was too slow to tell whether n{node} serves").into()),
-                    );
+                    return Ok(Err(format!("the machine was too slow to tell what n{node} does").into()));
                 }
             }
         }
