@@ -26,6 +26,9 @@ const BRIEF_MS: i32 = 200;
 /// A little less than the default of `add.partitions.to.txn.retry.backoff.max.ms`.
 const MARKER_WAIT: Duration = Duration::from_millis(90);
 
+/// How many writes are tried for one whose verification meets the script's own rule.
+const VERIFICATIONS_MAX: usize = 10;
+
 /// The first version of WriteTxnMarkers with a transaction version (KIP-1228).
 const VERSIONED_MARKERS: i16 = 2;
 
@@ -145,8 +148,16 @@ pub(super) async fn unreachable_coordinator(s: &mut Script) -> Step {
     let requests = format!("all AddPartitionsToTxn request topic={}", s.name);
     for error in ["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"] {
         let rule = s.attempt.add_rule(&format!("error {error} {requests}"))?;
-        let write = producer.next_write(s, "late");
-        let result = s.is_unverified(&format!("a coordinator's {error}"), leader, write).await;
+        let mut result = Ok(());
+        // Kafka batches verifications, so another script's rule may fail this one first.
+        for _ in 0..VERIFICATIONS_MAX {
+            let write = producer.next_write(s, "late");
+            result = s.is_unverified(&format!("a coordinator's {error}"), leader, write).await;
+            if result.is_err() || rule.has_matched() {
+                break;
+            }
+            sleep_ms(BRIEF_MS as u64).await;
+        }
         needs_match(rule.matches().await).and(result)?;
     }
     same("the offset after failed verifications", producer.write(s, "a").await?, 0)?;
