@@ -52,7 +52,7 @@ impl Corruption<'_> {
             return Ok(Err(format!("no {file} under {{{{dir}}}} has a value as it was written").into()));
         }
         nemesis.allow_exit(node);
-        let completed = match nemesis.read_unless_refused(node, REFUSAL, &mut read).await? {
+        let completed = match nemesis.try_within(node, REFUSAL, &mut read).await? {
             Ok(Some(found)) => Ok(judge(found, &format!("with a flipped bit in its {file}"))?),
             unserved => unserved.map(drop),
         };

@@ -11,6 +11,7 @@ mod corruption;
 mod ending;
 mod epochs;
 mod errors;
+mod flushed_topics;
 mod hanging;
 mod isr_changes;
 mod last_settings;

@@ -1,20 +1,15 @@
 //! The power losses that Kafka promises to survive, although it acknowledges records without a flush.
 
-use std::path::Path;
 use std::time::Duration;
 
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_suite::targets::Capability;
-use highwater_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::client::{Client, Failure, TIMEOUT, at_any_node};
-use super::ending::read_all;
-use super::lookups::range;
-use super::producers::{Batch, produce};
-use super::topics::{NewTopic, Partition, Policy, create_topic};
-use super::{Kafka, admin, batches};
-use crate::workload::disk::{Held, during_stall, is_log};
+use super::client::{Client, TIMEOUT};
+use super::flushed_topics::{LARGE_BATCH, TOPIC, create, delete, is_own_log, require_records, write};
+use super::{Kafka, admin};
+use crate::workload::disk::{Held, during_stall};
 use crate::workload::recorder::lock;
 use crate::workload::schedule::FAILOVER;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
@@ -28,13 +23,8 @@ const SURVIVES: Requirement = (
 const PADDING: usize = 100;
 const BATCHES: usize = 50;
 
-/// As one batch, the records of so many fill more than a block, also if they are compressed.
-pub(super) const LARGE_BATCH: usize = 500;
-
 /// Kafka's sole voter commits just before it flushes.
 const FLUSHING: Duration = Duration::from_millis(200);
-
-const TOPIC: &str = "flushed";
 
 const LOST_TAIL: &str = "lost-tail";
 
@@ -77,7 +67,7 @@ pub(super) async fn of_all_nodes(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -
     // Larger clusters take longest as it is.
     let completed = match context.nodes().len() {
         ..=3 => play(kafka, nemesis).await?,
-        _ => Err(Reason::needs("a cluster of at most three nodes")),
+        _ => Err(Reason::needs("a cluster of at most three brokers")),
     };
     context.statuses.record_sequence("power-outage", completed.err());
     Ok(())
@@ -137,80 +127,10 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     delete(&mut client, nemesis, &partition).await.map(Ok)
 }
 
-pub(super) async fn require_records(
-    client: &mut Client,
-    nemesis: &mut Nemesis<'_, Op>,
-    requirement: Requirement,
-    partition: &Partition,
-    acknowledged: i64,
-) -> Result<(), Stop> {
-    let end = async || {
-        partition.newest(client).ok_or("no node lists its topic")?;
-        match range(client, partition).await.map_err(|failure| failure.to_string())? {
-            (_, end) if end < acknowledged => {
-                Err(format!("it has {end} of {acknowledged} acknowledged records"))
-            }
-            _ => {
-                let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
-                read_all(client, node, partition, epoch).await.map_err(|failure| failure.to_string())
-            }
-        }
-    };
-    nemesis.require(requirement, &format!("{partition} after a power loss of all nodes"), end).await
-}
-
-async fn delete(
-    client: &mut Client,
-    nemesis: &mut Nemesis<'_, Op>,
-    partition: &Partition,
-) -> Result<(), Stop> {
-    let delete = async || {
-        let node = client.any_node();
-        match admin::delete_topic(client, node, partition).await {
-            Ok(())
-            | Err(Failure::Code(ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => {
-                Ok(())
-            }
-            Err(failure) if failure.is_unsupported() => Ok(()),
-            Err(failure) => Err(failure.to_string()),
-        }
-    };
-    nemesis.until(&format!("the deletion of {}", partition.topic), delete).await
-}
-
-pub(super) fn is_own_log(path: &Path) -> bool {
-    is_log(path) && path.parent().is_some_and(|folder| folder.to_string_lossy().contains(TOPIC))
-}
-
 async fn pad_metadata(client: &mut Client) {
     let name = format!("{}{TOPIC}", client.shared.context.prefix);
     let (padding, node) = (admin::metadata_records(&name, PADDING, 0), client.any_node());
     if let Err(failure) = client.ask(node, padding, i16::MAX, TIMEOUT).await {
         client.leave_out("padding the metadata log before a power loss", &failure);
     }
-}
-
-/// Creates a topic with one partition on all nodes. [`is_own_log`] knows its files.
-pub(super) async fn create(
-    client: &mut Client,
-    suffix: &str,
-    config: &[(&str, &str)],
-) -> Result<Partition, Failure> {
-    let context = &client.shared.context;
-    let (name, replicas) = (format!("{}{TOPIC}{suffix}", context.prefix), context.nodes().len());
-    let config = config.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let topic = NewTopic { name, incarnation: 0, partitions: 1, replicas, config };
-    let id = at_any_node(client, async |client, node| create_topic(client, node, &topic).await).await?;
-    Ok(Partition::new(&topic.name, 0, id, 0, Policy::Nothing))
-}
-
-/// Writes the records of so many drawn batches as one, and returns their number.
-pub(super) async fn write(client: &mut Client, partition: &Partition, draws: usize) -> Result<i64, String> {
-    let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
-    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
-    let count = records.len() as i64;
-    produce(client, node, Batch::new(partition, records, epoch))
-        .await
-        .map(|()| count)
-        .map_err(|failure| failure.to_string())
 }

@@ -9,8 +9,11 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::time::sleep;
 
 use super::Kafka;
-use super::power_losses::{LARGE_BATCH, create, is_own_log, require_records, write};
+use super::client::Client;
+use super::flushed_topics::{LARGE_BATCH, create, is_own_log, require_records, write};
+use super::scripts::NO_ROLL_BY_AGE;
 use super::settings::TASK_DELAY;
+use super::topics::Partition;
 use crate::workload::deadline::POLL;
 use crate::workload::disk::Held;
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
@@ -24,7 +27,7 @@ const FLUSHES: Requirement =
     ("clients/recovery/9", "that a power loss of all nodes keeps the records that are older than flush.ms");
 
 /// The topic is never rolled, since that flushes too.
-const CONFIG: [(&str, &str); 2] = [("flush.ms", "100"), ("segment.ms", "604800000")];
+const CONFIG: [(&str, &str); 2] = [("flush.ms", "100"), NO_ROLL_BY_AGE];
 
 /// Until then, a flush may belong to the topic's creation.
 const CREATING: Duration = Duration::from_millis(300);
@@ -32,6 +35,9 @@ const CREATING: Duration = Duration::from_millis(300);
 /// How often the disks are looked at after each write, and how long the nodes get for a flush in all.
 const LOOKS: usize = 30;
 const LIMIT: Duration = Duration::from_secs(6);
+
+/// Another process's `syncfs` can save the records by chance, so a power loss that takes none is repeated.
+const POWER_LOSSES: usize = 3;
 
 /// A node may have other ways than a flush. So if none is seen, the nodes lose power, and fail only if they then lack records.
 pub(super) async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
@@ -41,11 +47,9 @@ pub(super) async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result
     if !nemesis.can(Capability::LostTails) {
         return Ok(Err(Reason::needs("a node that can lose power")));
     }
-    let all = nemesis.all();
-    let disks = match all.iter().map(|node| nemesis.disk(*node)).collect::<Result<Vec<_>, _>>() {
-        Ok(disks) => disks,
-        Err(why) => return Ok(Err(why)),
-    };
+    if let Err(why) = nemesis.disk(nemesis.all()[0]) {
+        return Ok(Err(why));
+    }
     let mut client = kafka.client("setup");
     let partition = match create(&mut client, "-by-time", &CONFIG).await {
         Ok(partition) => partition,
@@ -53,10 +57,33 @@ pub(super) async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result
     };
     let what = format!("a write to {partition}");
     let mut acknowledged = nemesis.until(&what, async || write(&mut client, &partition, 1).await).await?;
-    nemesis.sleep(CREATING).await?;
+    for _ in 0..POWER_LOSSES {
+        nemesis.sleep(CREATING).await?;
+        if let Some(completed) = await_flushes(&mut client, nemesis, &partition, &mut acknowledged).await? {
+            return Ok(completed);
+        }
+        nemesis.crash(&nemesis.all())?;
+        nemesis.repair()?;
+        kafka.await_health(nemesis).await?;
+        require_records(&mut client, nemesis, FLUSHES, &partition, acknowledged).await?;
+    }
+    Ok(Err(format!("no flush was seen, and {POWER_LOSSES} power losses took no record").into()))
+}
 
+/// Writes until each node has flushed the partition. `None` if one has not in time.
+async fn await_flushes(
+    client: &mut Client,
+    nemesis: &mut Nemesis<'_, Op>,
+    partition: &Partition,
+    acknowledged: &mut i64,
+) -> Result<Option<Completed>, Stop> {
+    let all = nemesis.all();
+    let disks = match all.iter().map(|node| nemesis.disk(*node)).collect::<Result<Vec<_>, _>>() {
+        Ok(disks) => disks,
+        Err(why) => return Ok(Some(Err(why))),
+    };
     let mut unflushed: BTreeSet<Node> = all.iter().copied().collect();
-    let await_flushes = async || {
+    let have_flushed = async || {
         let stalls = disks.iter().map(|disk| Some((disk.node, disk.stall(Held::Chosen(is_own_log))?)));
         let Some(mut stalls) = stalls.collect::<Option<Vec<_>>>() else {
             return Ok(Err("the disks could not be stalled".into()));
@@ -74,17 +101,8 @@ pub(super) async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result
             // The write may wait for its flush.
             drop(stalls);
         };
-        acknowledged += tokio::join!(write(&mut client, &partition, LARGE_BATCH), watch).0?;
+        *acknowledged += tokio::join!(write(client, partition, LARGE_BATCH), watch).0?;
         unflushed.first().map_or(Ok(Ok(())), |node| Err(format!("n{node} has not flushed")))
     };
-    match nemesis.read_unless_refused(all[0], LIMIT, await_flushes).await? {
-        Ok(Some(completed)) => Ok(completed),
-        Err(too_slow) => Ok(Err(too_slow)),
-        Ok(None) => {
-            nemesis.crash(&all)?;
-            nemesis.repair()?;
-            kafka.await_health(nemesis).await?;
-            require_records(&mut client, nemesis, FLUSHES, &partition, acknowledged).await.map(Ok)
-        }
-    }
+    Ok(nemesis.try_within(all[0], LIMIT, have_flushed).await?.unwrap_or_else(|too_slow| Some(Err(too_slow))))
 }

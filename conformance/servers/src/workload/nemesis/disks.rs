@@ -80,18 +80,18 @@ impl<T: Protocol> Nemesis<'_, T> {
         Ok(())
     }
 
-    /// The first result of `read`. `None` if the node exits, or has had all of `limit`. The machine may be too slow to tell.
-    pub(in crate::workload) async fn read_unless_refused<R>(
+    /// The first success of `attempt`. `None` if the node exits, or has had all of `limit`. The machine may be too slow to tell.
+    pub(in crate::workload) async fn try_within<R>(
         &mut self,
         node: Node,
         limit: Duration,
-        mut read: impl AsyncFnMut() -> Result<R, String>,
+        mut attempt: impl AsyncFnMut() -> Result<R, String>,
     ) -> Result<Result<Option<R>, Reason>, Stop> {
         let mut deadline = Deadline::new(limit);
         while !self.has_exited(node)? {
             self.watch()?;
             if let Some(Ok(found)) =
-                deadline.attempt(pin!(read()), &mut || self.launched()?.run_delays()).await
+                deadline.attempt(pin!(attempt()), &mut || self.launched()?.run_delays()).await
             {
                 return Ok(Ok(Some(found)));
             }

@@ -111,7 +111,7 @@ pub(super) use broker_settings::other_settings;
 pub(super) use cluster::BROKER;
 pub(super) use requests::Request;
 use script::Script;
-pub(super) use topics::{APPEND, DELETE, PREFERRED, SET, UNCLEAN};
+pub(super) use topics::{APPEND, DELETE, NO_ROLL_BY_AGE, PREFERRED, SET, UNCLEAN};
 
 const RECORDS: Requirement = ("clients/responses/1", "that writes, reads and lookups get Kafka's responses");
 const CLEANUP: Requirement = (

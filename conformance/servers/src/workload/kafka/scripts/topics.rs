@@ -45,7 +45,7 @@ pub(super) fn creating(topic: CreatableTopic) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false }
 }
 
-pub(super) const NO_ROLL_BY_AGE: (&str, &str) = ("segment.ms", "864000000");
+pub(in crate::workload::kafka) const NO_ROLL_BY_AGE: (&str, &str) = ("segment.ms", "864000000");
 
 impl Script {
     pub(super) fn broker_ids(&self) -> Vec<i32> {
