@@ -142,6 +142,9 @@ pub(crate) struct ConformanceArguments {
     /// The size of the workload's clusters; by default the seed decides
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=9), requires = "target", conflicts_with = "random")]
     pub(crate) nodes: Option<u8>,
+    /// Make three nodes of each of the workload's Kafka clusters only controllers, and the others only brokers
+    #[arg(long, requires = "target", conflicts_with = "random")]
+    pub(crate) dedicated_controllers: bool,
     /// Limit the workload's random faults to this sequence; may be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "target", conflicts_with = "random")]
     #[cfg_attr(feature = "full", arg(value_parser = highwater_conformance_servers::sequence_names(), hide_possible_values = true))]

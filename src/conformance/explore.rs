@@ -69,6 +69,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     for (flag, is_given) in [
         ("--workload-time", arguments.workload_time.is_some()),
         ("--nodes", arguments.nodes.is_some()),
+        ("--dedicated-controllers", arguments.dedicated_controllers),
         ("--sequence", !arguments.sequence.is_empty()),
         ("--histories", arguments.histories.is_some()),
     ] {
@@ -83,6 +84,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     }
     let mut plan = Plan::default();
     (plan.workload.time, plan.workload.nodes) = (arguments.workload_time, arguments.nodes);
+    plan.workload.dedicated_controllers = arguments.dedicated_controllers;
     plan.workload.histories.clone_from(&arguments.histories);
     plan.workload.sequences.clone_from(&arguments.sequence);
     plan.parts = parts;

@@ -47,13 +47,19 @@ macro_rules! serve {
 
 async fn broker(start: SimulatedStart) -> Result<(), String> {
     const FILE: &str = "server.properties";
-    let mut lines: Vec<&str> = start.files[FILE].lines().collect();
+    let text = &start.files[FILE];
+    let roles = text.lines().find_map(|line| line.strip_prefix("process.roles="));
     // As in the launch file's `setup`.
-    if lines.contains(&"process.roles=broker") {
-        for line in lines.iter_mut().filter(|line| line.contains("listeners=")) {
-            *line = line.split_once(",CONTROLLER:").map_or(*line, |(first, _)| first);
+    let of_role = |line: &str| {
+        let (key, listeners) = line.split_once("listeners=")?;
+        let (of_broker, of_controller) = listeners.split_once(',')?;
+        match roles? {
+            "broker" => Some(format!("{key}listeners={of_broker}")),
+            "controller" => Some(format!("{key}listeners={of_controller}")),
+            _ => None,
         }
-    }
+    };
+    let lines = Vec::from_iter(text.lines().map(|line| of_role(line).unwrap_or_else(|| line.to_owned())));
     let config =
         ServerConfig::read(FILE, lines.join("\n").as_bytes(), &[]).map_err(|error| error.to_string())?;
     serve!(highwater_server::Server::start_simulated(config, start.disk), start)

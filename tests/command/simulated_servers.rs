@@ -52,6 +52,22 @@ fn slow_flaw_of_the_group_coordinator_fails_the_reference() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_brokers_take_writes_without_their_dedicated_controllers() {
+    let (_, history) =
+        run(0, "kafka", "--dedicated-controllers --workload-time 20s --sequence lost-controllers");
+    contains(&history, &["6 nodes, 3 voters that are only controllers", r#""client":"outage-"#]);
+}
+
+#[test]
+fn dedicated_controllers_need_enough_kafka_nodes() {
+    let line = "conformance --target reference --dedicated-controllers";
+    prints(3, &format!("{line} workload-kafka --nodes 3"), &["found 3 nodes, expected at least 6"]);
+    prints(3, &format!("{line} workload-zookeeper"), &["ZooKeeper's servers have no such role"]);
+    prints(2, &format!("{line} KH"), &["--dedicated-controllers: no workload is selected"]);
+}
+
+#[test]
 fn flaw_that_the_servers_lack_is_no_pass() {
     prints(3, "simulate workload kafka --flaw A01", &["no flaw A01 in these servers"]);
     prints(3, "simulate workload zookeeper --flaw G18", &["no flaw G18 in these servers"]);

@@ -31,7 +31,10 @@ pub(crate) async fn unready(
     nodes: Option<&Nodes>,
 ) -> Result<Option<(Member, String)>, Fault> {
     let members = wire.members();
-    for &node in &members {
+    let is_only_controller =
+        |node: &Member| nodes.is_some_and(|nodes| nodes.is_only_controller(node.0.into()));
+    let (controllers, expected): (Vec<_>, Vec<_>) = members.iter().copied().partition(is_only_controller);
+    for &node in &expected {
         let brokers = match wire.metadata(node, None).await {
             Ok(answer) => answer.brokers,
             Err(NoResponse::Fault(fault)) => return Err(fault),
@@ -40,15 +43,17 @@ pub(crate) async fn unready(
             }
         };
         let listed: Vec<String> = brokers.iter().map(|one| format!("{}:{}", one.host, one.port)).collect();
-        if brokers.len() != members.len() {
-            let why = format!(
-                "its Metadata lists the brokers {listed:?}, expected {}. A product without clusters needs `nodes = 1`",
-                members.len()
-            );
+        if brokers.len() != expected.len() {
+            let advice = match controllers.is_empty() {
+                true => "A product without clusters needs `nodes = 1`",
+                false => "The other nodes are only controllers",
+            };
+            let why =
+                format!("its Metadata lists the brokers {listed:?}, expected {}. {advice}", expected.len());
             return Ok(Some((node, why)));
         }
         let Some(nodes) = nodes else { continue };
-        for &other in &members {
+        for &other in &expected {
             let ports = nodes.client_ports(other.0.into());
             let Some(broker) =
                 brokers.iter().find(|one| ports.iter().any(|port| one.port == i32::from(*port)))
@@ -62,6 +67,11 @@ pub(crate) async fn unready(
             };
             wire.set_id(other, broker.node_id)?;
         }
+    }
+    // Metadata lists no controller. Their ids are taken to count as the brokers' do, such as from 0.
+    if let Some(&broker) = expected.first() {
+        let offset = wire.broker_id(broker)?.saturating_sub(broker.0.into());
+        controllers.iter().try_for_each(|node| wire.set_id(*node, offset.saturating_add(node.0.into())))?;
     }
     let has_quorum = wire.has_controller_port();
     let mut first = None;

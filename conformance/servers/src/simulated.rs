@@ -24,7 +24,7 @@ use crate::Launch;
 use crate::faults::Injection;
 use crate::launch::scope::{LaterSettings, Layout, ProcessRef, Scope, Site};
 use crate::proxy_ports::ProxyPorts;
-use crate::workload::{self, Clusters};
+use crate::workload::{self, Clusters, Shape};
 
 /// How long it takes until all nodes know that all serve.
 const SETTLING: Duration = Duration::from_secs(1);
@@ -105,13 +105,12 @@ impl SimulatedNodes {
     /// Starts the nodes, and waits until all serve.
     pub(crate) async fn launch(
         servers: &Simulated,
-        ids: &[i32],
-        non_voters: &[i32],
-        settings: &BTreeMap<String, String>,
+        Shape { ids, non_voters, has_dedicated_controllers, settings }: &Shape,
     ) -> Result<Self, Fault> {
         let mut layout = Layout::default();
         layout.settings = settings.clone().into_iter().chain(servers.settings.clone()).collect();
-        layout.non_voters = non_voters.to_vec();
+        layout.non_voters = non_voters.clone();
+        layout.has_dedicated_controllers = *has_dedicated_controllers;
         let (disks, running, links, proxies) = Default::default();
         let mut nodes = Self {
             servers: servers.clone(),

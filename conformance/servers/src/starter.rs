@@ -84,6 +84,7 @@ impl Starter {
             java_class_option,
             is_dynamic: false,
             non_voters: self.non_voters.clone(),
+            has_dedicated_controllers: false,
         }
     }
 
@@ -136,6 +137,7 @@ impl Starter {
             method: None,
             is_dynamic: false,
             non_voters: Vec::new(),
+            has_dedicated_controllers: false,
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;

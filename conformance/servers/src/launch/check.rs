@@ -32,10 +32,13 @@ pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, Str
             used = layout.used.take();
         }
     }
-    let can_change_voters =
-        used.contains("voters.format") && launch.node.ports.iter().any(|port| port == CONTROLLER);
-    if launch.has(Feature::VoterChanges) && !can_change_voters {
+    let has_controller = launch.node.ports.iter().any(|port| port == CONTROLLER);
+    if launch.has(Feature::VoterChanges) && !(has_controller && used.contains("voters.format")) {
         return Err("capabilities: \"voter-changes\" needs the port \"controller\", and {{voters.format}} in node.setup".to_owned());
+    }
+    let has_roles = has_controller && used.contains("process.roles") && !launch.file.single_process;
+    if launch.has(Feature::DedicatedControllers) && !has_roles {
+        return Err("capabilities: \"dedicated-controllers\" needs the port \"controller\", {{process.roles}}, and a process for each node".to_owned());
     }
     Ok(used)
 }

@@ -69,6 +69,7 @@ pub(crate) enum Injected {
 pub(crate) enum Feature {
     EligibleLeaders,
     VoterChanges,
+    DedicatedControllers,
 }
 
 /// Which of a node's files lose their unflushed data in a power loss.

@@ -211,6 +211,7 @@ impl Launch {
             Feature::EligibleLeaders => reported.eligible_leaders.unwrap_or(is_declared),
             // This also needs the file's `setup`.
             Feature::VoterChanges => is_declared && reported.voter_changes != Some(false),
+            Feature::DedicatedControllers => is_declared,
         }
     }
 

@@ -79,6 +79,8 @@ pub(crate) struct Layout {
     pub(crate) format: Format,
     /// Brokers that are not controllers, or observers of an ensemble.
     pub(crate) non_voters: Vec<i32>,
+    /// Whether the other nodes are only controllers.
+    pub(crate) has_dedicated_controllers: bool,
     /// The placeholders that have been filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
@@ -114,6 +116,10 @@ impl Layout {
             ProcessRef::Node(id) => Some((*id, site)),
             ProcessRef::Service(_) => None,
         })
+    }
+
+    pub(crate) fn is_only_controller(&self, id: i32) -> bool {
+        self.has_dedicated_controllers && !self.non_voters.contains(&id)
     }
 
     /// The host and number of a node's named port, without its proxy.
@@ -251,12 +257,15 @@ impl<'a> Scope<'a> {
         Ok(match name {
             "id" => id()?.to_string(),
             "index" => (id()? - 1).to_string(),
-            "nodes" => self.layout.nodes().count().to_string(),
+            "nodes" => {
+                self.layout.nodes().filter(|(id, _)| !self.layout.is_only_controller(*id)).count().to_string()
+            }
             "cache" => self.layout.cache.display().to_string(),
             "cluster_id" => self.layout.cluster_id.clone(),
             "uuid" => identity(),
             "java_class_option" => self.layout.java_class_option.clone(),
             "process.roles" if self.layout.non_voters.contains(&id()?) => "broker".to_owned(),
+            "process.roles" if self.layout.has_dedicated_controllers => "controller".to_owned(),
             "process.roles" => "broker,controller".to_owned(),
             "server.role" if self.layout.non_voters.contains(&id()?) => "observer".to_owned(),
             "server.role" => "participant".to_owned(),

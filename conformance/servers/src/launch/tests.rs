@@ -19,6 +19,19 @@ fn layout(settings: BTreeMap<String, String>) -> Layout {
 }
 
 #[test]
+fn dedicated_controllers_have_one_role_and_do_not_count_as_brokers() {
+    let launch = parse("[node]\ncommand = 'x'").unwrap();
+    let roles = |has_dedicated_controllers| {
+        let layout = Layout { non_voters: vec![2, 3], has_dedicated_controllers, ..layout(BTreeMap::new()) };
+        [1, 2].map(|id| {
+            Scope::new(&launch, &layout, ProcessRef::Node(id)).word("{{process.roles}} {{nodes}}").unwrap()
+        })
+    };
+    assert_eq!(roles(false), ["broker,controller 3", "broker 3"]);
+    assert_eq!(roles(true), ["controller 2", "broker 2"]);
+}
+
+#[test]
 fn log_directory_is_drawn_only_beside_a_data_directory_on_the_host() {
     let sees = |lines: &str| {
         parse(&format!("[node]\ncommand = 'x'\nfiles.'zoo.cfg' = {lines:?}")).unwrap().sees_data_directory()
@@ -35,6 +48,10 @@ fn mistake_is_reported_with_its_place_and_cure() {
         (
             "[node]\ncomand = 'x'".into(),
             "x.toml: line 2: unknown key `comand`, expected one of `name`, `command`",
+        ),
+        (
+            format!("capabilities = ['dedicated-controllers']\n{node}"),
+            "\"dedicated-controllers\" needs the port \"controller\", {{process.roles}}",
         ),
         ("[node]\ncommand = \"x".into(), "x.toml: line 2: "),
         ("[node]\ncommand = ' '".into(), "node.command is empty"),

@@ -13,10 +13,10 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, tail};
 
 use super::layout::label;
-use crate::launch::CLIENT;
 use crate::launch::file::{PowerLoss, Ready, Script};
 use crate::launch::scope::{Layout, ProcessRef, Scope};
 use crate::launch::template::PlaceholderError;
+use crate::launch::{CLIENT, CONTROLLER};
 use crate::{Launch, power_loss};
 
 const CONNECTING: Duration = Duration::from_secs(1);
@@ -214,6 +214,8 @@ impl Instance<'_> {
             (None, ProcessRef::Node(_)) => CLIENT,
             (None, ProcessRef::Service(_)) => &program.ports[0],
         };
+        let is_controller = matches!(self.who, ProcessRef::Node(id) if self.layout.is_only_controller(id));
+        let port = if is_controller && port == CLIENT { CONTROLLER } else { port };
         let address = format!("{}:{}", scope.site().host, scope.site().ports[port]);
         let parsed: SocketAddr =
             address.parse().map_err(|error| self.broken(format!("{address}: {error}")))?;

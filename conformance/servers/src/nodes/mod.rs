@@ -59,6 +59,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) is_dynamic: bool,
     /// The nodes that are not controllers.
     pub(crate) non_voters: Vec<i32>,
+    /// Whether the others are only controllers.
+    pub(crate) has_dedicated_controllers: bool,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -126,6 +128,7 @@ impl Nodes {
         layout.settings = plan.settings.clone();
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
         layout.non_voters = plan.non_voters.clone();
+        layout.has_dedicated_controllers = plan.has_dedicated_controllers;
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -247,6 +250,10 @@ impl Nodes {
     /// The nodes that are not controllers.
     pub(crate) fn non_voters(&self) -> &[i32] {
         &self.layout.non_voters
+    }
+
+    pub(crate) fn is_only_controller(&self, id: i32) -> bool {
+        self.layout.is_only_controller(id)
     }
 
     /// The prefix of the suite's topic names.

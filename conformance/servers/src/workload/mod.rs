@@ -30,6 +30,7 @@ mod schedule;
 mod scripts;
 mod sequences;
 mod servers;
+mod shape;
 mod slow_disk;
 mod status;
 mod throttle;
@@ -54,6 +55,7 @@ use left_out::Reason;
 use nemesis::Nemesis;
 use recorder::Recorder;
 pub(crate) use rounds::SIMULATED_ROUND;
+pub(crate) use shape::Shape;
 use status::Statuses;
 
 /// The clusters that a workload runs on.
@@ -176,8 +178,32 @@ struct Context<T> {
 }
 
 impl<T> Context<T> {
+    /// The nodes that serve clients.
     fn nodes(&self) -> Vec<Node> {
         self.addresses.keys().copied().collect()
+    }
+
+    /// The same without this one.
+    fn nodes_except(&self, node: Node) -> Vec<Node> {
+        self.addresses.keys().copied().filter(|other| *other != node).collect()
+    }
+
+    /// Also those that are only controllers, which come first.
+    fn all_nodes(&self) -> Vec<Node> {
+        self.dedicated_controllers().into_iter().chain(self.nodes()).collect()
+    }
+
+    fn is_only_controller(&self, node: Node) -> bool {
+        self.controllers.contains_key(&node) && !self.addresses.contains_key(&node)
+    }
+
+    /// None, or all voters.
+    fn dedicated_controllers(&self) -> Vec<Node> {
+        self.controllers.keys().copied().filter(|node| self.is_only_controller(*node)).collect()
+    }
+
+    fn has_dedicated_controllers(&self) -> bool {
+        !self.dedicated_controllers().is_empty()
     }
 
     /// Whether the scripts' restart stops the nodes in turn, rather than kill them together.
@@ -304,7 +330,12 @@ trait Workload: Sized {
         Ok(())
     }
 
-    /// Plays a drawn sequence that only this protocol has, on three or more nodes with proxies. It may leave faults in effect.
+    /// Whether the cluster has what one of [`Self::OWN_SEQUENCES`] needs.
+    fn can_play(_name: &str, _: &Nemesis<'_, Self::Op>) -> Completed {
+        Ok(())
+    }
+
+    /// Plays a drawn sequence that only this protocol has. It may leave faults in effect.
     async fn play_own_sequence(
         &self,
         _name: &str,

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::left_out::LeftOut;
 use super::sequences::Turns;
 use super::servers::Servers;
+use super::shape::{Shape, draw};
 use super::{
     Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
 };
@@ -30,10 +31,6 @@ use crate::simulated::SimulatedNodes;
 use crate::starter::Starter;
 use crate::wire::Wire;
 use crate::{Launch, Simulated};
-
-/// The nodes and voters of consecutive seeds, so that a short run has each kind of cluster. Seed 1 has three nodes.
-const SIZES: [(usize, usize); 12] =
-    [(3, 3), (3, 3), (1, 1), (4, 3), (3, 3), (5, 5), (2, 2), (3, 3), (4, 4), (3, 3), (5, 3), (6, 5)];
 
 /// How long the clients may take to succeed for the first time, before the faults begin anyway.
 const WARM_UP: Duration = Duration::from_secs(30);
@@ -49,6 +46,8 @@ const BETWEEN_NODES: &str = "that the messages between the nodes follow the clau
 pub(super) struct Round<'a> {
     pub(super) seed: u64,
     pub(super) nodes: Option<u8>,
+    /// If not, the seed decides.
+    pub(super) has_dedicated_controllers: bool,
     /// How long faults are injected.
     pub(super) time: Duration,
     /// How much longer, as long as a sequence has not been played.
@@ -126,8 +125,10 @@ pub(super) fn play<W: Workload>(
             Cluster { addresses: (1..).zip(addresses.iter().cloned()).collect(), ..Cluster::default() }
         }
     };
-    let (size, shown) =
-        (addresses.len(), settings.iter().map(|(key, value)| format!(" {key}={value}")).collect::<String>());
+    let dedicated = controllers.keys().filter(|node| !addresses.contains_key(node)).count();
+    let size = dedicated + addresses.len();
+    let mut shown = String::from(if dedicated > 0 { " that are only controllers" } else { "" });
+    shown.extend(settings.iter().map(|(key, value)| format!(" {key}={value}")));
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
         seed: round.seed,
@@ -261,64 +262,18 @@ async fn drive<W: Workload>(
     })
 }
 
-/// What the seed draws for a new cluster.
-struct Shape {
-    ids: Vec<i32>,
-    non_voters: Vec<i32>,
-    settings: BTreeMap<String, String>,
-}
-
-fn draw<W: Workload>(
-    launch: &Launch,
-    round: Round<'_>,
-    rng: &mut Rng,
-    statuses: &Statuses,
-) -> Result<Shape, Fault> {
-    let (drawn, voters) = SIZES[(round.seed % SIZES.len() as u64) as usize];
-    let size = round.nodes.map_or_else(|| launch.nearest_size(drawn), usize::from);
-    launch.admit(size, BTreeMap::new())?;
-    let mut settings = BTreeMap::new();
-    for (key, value) in W::settings(rng, size, round.seed) {
-        if value.contains("{{data}}") && !launch.sees_data_directory() {
-            continue;
-        }
-        let need = W::SETTINGS_THAT_NEED.iter().find(|it| it.0 == key).map(|it| &it.1);
-        match launch.admit(size, [(key.to_owned(), value)].into()) {
-            Ok(admitted)
-                if need.is_some_and(|need| {
-                    !launch.capabilities().contains(need) || !admitted.contains_key(key)
-                }) =>
-            {
-                statuses.leave_out(format!(
-                    "{key} in the nodes' files, which {} does not allow for",
-                    launch.origin
-                ));
-            }
-            Ok(admitted) => settings.extend(admitted),
-            Err(_) => statuses.leave_out(format!(
-                "settings that {} does not pass on, such as sizes of segments and snapshots",
-                launch.origin
-            )),
-        }
-    }
-    let ids: Vec<i32> = (1..).take(size).collect();
-    // The other nodes can fail without the quorum, and follow it as observers.
-    let has_roles = launch.has_roles() || launch.has_observers();
-    let voters = if size == drawn { voters } else { rng.choice([3, size]).unwrap_or(size) };
-    let non_voters: Vec<i32> = ids.iter().copied().skip(voters).filter(|_| has_roles).collect();
-    Ok(Shape { ids, non_voters, settings })
-}
-
 async fn simulate_cluster<W: Workload>(
     servers: &Simulated,
     round: Round<'_>,
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Cluster, Fault> {
-    let Shape { ids, non_voters, settings } = draw::<W>(&servers.launch, round, rng, statuses)?;
-    let nodes = SimulatedNodes::launch(servers, &ids, &non_voters, &settings).await?;
+    let shape = draw::<W>(&servers.launch, round, rng, statuses)?;
+    let nodes = SimulatedNodes::launch(servers, &shape).await?;
+    let addresses = nodes.addresses(CLIENT).filter(|(id, _)| shape.serves(*id)).collect();
+    let Shape { ids, non_voters, settings, .. } = shape;
     Ok(Cluster {
-        addresses: nodes.addresses(CLIENT).collect(),
+        addresses,
         controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !non_voters.contains(id)).collect(),
         nodes: Some(Servers::Simulated(Box::new(nodes))),
         can: servers.capabilities(),
@@ -335,7 +290,8 @@ fn launch_cluster<W: Workload>(
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Cluster, Fault> {
-    let Shape { ids, non_voters, settings } = draw::<W>(launch, round, rng, statuses)?;
+    let Shape { ids, non_voters, has_dedicated_controllers, settings } =
+        draw::<W>(launch, round, rng, statuses)?;
     let starter = Starter::new(Arc::clone(launch))?;
     if let Err(why) = launch.power_loss() {
         statuses.leave_out(format!("power losses ({why})"));
@@ -346,6 +302,7 @@ fn launch_cluster<W: Workload>(
         let plan = Plan {
             method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
             non_voters: non_voters.clone(),
+            has_dedicated_controllers,
             ..plan
         };
         starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
@@ -379,7 +336,8 @@ fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Clust
         }
     }
     nodes.begin_use();
-    let addresses = places.iter().map(|(node, place)| (*node, place.broker_address())).collect();
+    let serving = places.iter().filter(|(node, _)| !nodes.is_only_controller(**node));
+    let addresses = serving.map(|(node, place)| (*node, place.broker_address())).collect();
     let controllers =
         places.iter().filter_map(|(node, place)| Some((*node, place.controller_address()?))).collect();
     Ok(Cluster {

@@ -75,6 +75,12 @@ pub(super) fn run<W: Workload>(
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
+    if request.options.dedicated_controllers
+        && matches!(clusters, Clusters::Brokers(..) | Clusters::Servers(_))
+    {
+        let why = "--dedicated-controllers: the suite does not start these servers; remove the flag";
+        return Err(Fault::Broken(why.to_owned()));
+    }
     let time = request.options.time.unwrap_or(time);
     let is_simulated = matches!(clusters, Clusters::Simulated(_));
     let is_cheap = is_simulated || at_once > 1;
@@ -89,6 +95,7 @@ pub(super) fn run<W: Workload>(
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,
+        has_dedicated_controllers: request.options.dedicated_controllers,
         time: time.div_f64(in_turn),
         extension: if extends { LONE_EXTENSION } else { Duration::ZERO },
         is_alone: !is_cheap,

@@ -143,11 +143,9 @@ fn possible<W: Workload>(
         }
     }
     for &(name, weight) in W::OWN_SEQUENCES {
-        if size >= 3 && has_proxies && nemesis.can(Processes) {
-            possible.push((Sequence::Own(name), name, weight));
-        } else {
-            let need = "a cluster of three nodes that have proxies and can be killed";
-            statuses.record_sequence(name, Some(Reason::needs(need)));
+        match W::can_play(name, nemesis) {
+            Ok(()) => possible.push((Sequence::Own(name), name, weight)),
+            Err(why) => statuses.record_sequence(name, Some(why)),
         }
     }
     possible
@@ -206,7 +204,21 @@ impl<W: Workload> Schedule<'_, '_, W> {
             Some(client) => self.isolate_until_dropped(lost, client).await?,
             None => self.remove(&[lost], &[Processes, Processes, Pauses])?,
         }
+        // The clients are served even if nobody succeeds it.
+        if self.nemesis.dedicated_controllers().contains(&lost) {
+            self.require_election_without(&[lost], "another controller to be elected").await?;
+        }
         self.require_service_without(lost, FAILS_OVER).await
+    }
+
+    async fn require_election_without(&mut self, lost: &[Node], what: &str) -> Result<(), Stop> {
+        let workload = self.workload;
+        let is_elected = async || match workload.leaders().get(W::QUORUM_ROLE) {
+            Some(node) if lost.contains(node) => Err(format!("the last one that they name is n{node}")),
+            Some(_) => Ok(()),
+            None => Err("they name none".to_owned()),
+        };
+        self.nemesis.require(FAILS_OVER, what, is_elected).await
     }
 
     async fn isolate_until_dropped(&mut self, node: Node, client: String) -> Result<(), Stop> {
@@ -221,8 +233,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
     async fn need_deposed_controller(&mut self) -> Result<Completed, Stop> {
         self.await_health().await?;
         let (workload, count) = (self.workload, self.nemesis.voters());
-        let controller = || workload.leaders().get(W::QUORUM_ROLE).copied();
-        let Some(deposed) = controller() else {
+        let Some(&deposed) = workload.leaders().get(W::QUORUM_ROLE) else {
             return Ok(Err("no node is known to lead the quorum".into()));
         };
         self.nemesis.isolate(&[deposed])?;
@@ -236,12 +247,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
         lost.truncate((count - 1) / 2);
         self.nemesis.kill(&lost)?;
         self.nemesis.heal()?;
-        let is_elected = async || match controller() {
-            Some(node) if lost.contains(&node) => Err(format!("the last one that they name is n{node}")),
-            Some(_) => Ok(()),
-            None => Err("they name none".to_owned()),
-        };
-        self.nemesis.require(FAILS_OVER, "a bare quorum to elect a leader", is_elected).await?;
+        self.require_election_without(&lost, "a bare quorum to elect a leader").await?;
         self.wait(800).await.map(Ok)
     }
 
@@ -371,7 +377,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
 
     /// Brings a node back, which then serves and may be elected with the log that it had. Returns whether the proxies could stall it.
     async fn return_stalled(&mut self, node: Node) -> Result<bool, Stop> {
-        if !self.nemesis.has_proxies() {
+        if !self.nemesis.has_proxies() || self.nemesis.dedicated_controllers().contains(&node) {
             return Ok(false);
         }
         self.set_rule(W::STALLED_FOLLOWER, node, node)?;
@@ -396,7 +402,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
         let Some(&(rule, cause)) = rule else { return Ok(Err(NO_MATCH.into())) };
         let suited = self.rng.choice(cause.suited_leaders(self.workload.leaders(), W::QUORUM_ROLE));
         let (role, leader) = suited.as_ref().map_or((role, leader), |(role, node)| (role.as_str(), *node));
-        let follower = if follower == leader { self.any(&self.nemesis.others(leader)) } else { follower };
+        let follower = if follower == leader { self.any(&self.nemesis.peers(leader)) } else { follower };
         self.set_rule(rule, leader, follower)?;
         match cause {
             Cause::Always | Cause::RemoteController | Cause::Transactions => {}
@@ -439,10 +445,16 @@ impl<W: Workload> Schedule<'_, '_, W> {
     async fn play(&mut self, sequence: Sequence) -> Result<Completed, Stop> {
         let all = self.nemesis.all();
         let mut leaders = self.workload.leaders();
-        let main = leaders.remove_entry(MAIN_ROLE).filter(|_| leaders.is_empty() || self.rng.u8(..3) == 0);
-        let (role, leader) =
-            main.or_else(|| self.rng.choice(leaders)).unwrap_or_else(|| (String::new(), self.any(&all)));
-        let followers = self.nemesis.others(leader);
+        let controllers = self.nemesis.dedicated_controllers();
+        // Their rules match the messages of brokers.
+        let needs_broker = matches!(sequence, Sequence::Messages | Sequence::UnheardFollower);
+        let main =
+            leaders.remove_entry(MAIN_ROLE).filter(|(_, node)| !needs_broker || !controllers.contains(node));
+        let main = main.filter(|_| leaders.is_empty() || self.rng.u8(..3) == 0);
+        let (role, leader) = main
+            .or_else(|| self.rng.choice(leaders))
+            .unwrap_or_else(|| (String::new(), self.any(&all[controllers.len()..])));
+        let followers = self.nemesis.peers(leader);
         let follower = self.any(&followers);
         let mut completed = Ok(());
         match sequence {
@@ -464,13 +476,17 @@ impl<W: Workload> Schedule<'_, '_, W> {
             }
             Sequence::LostNode => self.lose_node(&role, leader).await?,
             Sequence::DeposedLeader => {
-                match self.rng.u8(..4) {
-                    0 => self.nemesis.cut(&followers.iter().map(|to| (leader, *to)).collect::<Vec<_>>())?,
-                    1 => {
-                        self.nemesis.cut(&followers.iter().map(|from| (*from, leader)).collect::<Vec<_>>())?
-                    }
-                    _ => self.nemesis.isolate(&[leader])?,
-                }
+                // A broker that has lost only the controllers is fenced while its followers still fetch from it.
+                let is_from_controllers =
+                    !controllers.is_empty() && !controllers.contains(&leader) && self.rng.bool();
+                let others = if is_from_controllers { controllers } else { self.nemesis.others(leader) };
+                let ways = match self.rng.u8(..4) {
+                    0 => 0..1,
+                    1 => 1..2,
+                    _ => 0..2,
+                };
+                let links = |other: &Node| [(leader, *other), (*other, leader)][ways.clone()].to_vec();
+                self.nemesis.cut(&others.iter().flat_map(links).collect::<Vec<_>>())?;
                 self.await_failover(&role, leader).await?;
                 self.wait(1200).await?;
                 // The deposed leader may be needed again before it has caught up.

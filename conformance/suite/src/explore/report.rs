@@ -67,6 +67,7 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
     if part.is_workload() {
         words.extend(plan.workload.time.map(|time| format!("--workload-time {}s", time.as_secs().max(1))));
         words.extend(plan.workload.nodes.map(|nodes| format!("--nodes {nodes}")));
+        words.extend(plan.workload.dedicated_controllers.then(|| "--dedicated-controllers".to_owned()));
         words.extend(plan.workload.sequences.iter().map(|name| format!("--sequence {name}")));
         // A real cluster that runs alone plays other sequences.
         words.extend(

@@ -13,6 +13,8 @@ pub struct WorkloadOptions {
     pub time: Option<Duration>,
     /// The size of every cluster. By default the seed decides.
     pub nodes: Option<u8>,
+    /// Whether every Kafka cluster has three nodes that are only controllers. By default the seed decides.
+    pub dedicated_controllers: bool,
     /// The names of the only sequences of faults that are drawn. If there are none, all are.
     pub sequences: Vec<String>,
     /// Where to save all histories. By default only those of failures are saved, in the working directory.

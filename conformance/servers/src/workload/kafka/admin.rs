@@ -82,6 +82,7 @@ pub(super) async fn run(mut client: Client, follows_controller: bool) {
     loop {
         admin.client.pause(if admin.client.shared.is_churning() { 40 } else { 400 }).await;
         let controller = lock(&admin.client.shared.view).controller();
+        let controller = controller.filter(|node| !admin.client.shared.context.is_only_controller(*node));
         admin.node = controller.filter(|_| follows_controller && !has_failed).unwrap_or(admin.node);
         admin.count += 1;
         let (what, result) = match admin.client.rng.u8(..8) {

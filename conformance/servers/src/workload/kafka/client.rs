@@ -161,7 +161,7 @@ pub(super) struct Client {
     pub(super) avoided: Option<Node>,
     /// Whether it also sends invalid requests.
     pub(super) is_script: bool,
-    /// Whether it connects to the nodes' controller ports.
+    /// Whether it connects to the controller ports of nodes that are brokers too.
     is_peer: bool,
     connections: BTreeMap<Node, Connection>,
     /// How many values it has made.
@@ -254,7 +254,8 @@ impl Client {
             return Ok(open.clone());
         }
         let context = &self.shared.context;
-        let addresses = if self.is_peer { &context.controllers } else { &context.addresses };
+        let is_controller = self.is_peer || context.is_only_controller(node);
+        let addresses = if is_controller { &context.controllers } else { &context.addresses };
         let address = addresses.get(&node).ok_or_else(|| Failure::Unsent("no such node".to_owned()))?;
         let client_id = self.name.as_str().into();
         let config = ConnectionConfig {

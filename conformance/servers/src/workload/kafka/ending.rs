@@ -74,7 +74,7 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.delete_topic_with_offsets().await?;
     ending.read_from_leaders().await?;
     ending.read_from_followers().await?;
-    for node in ending.nemesis.all() {
+    for node in ending.client.nodes() {
         ending.let_lead(node).await?;
     }
     // The nodes that have lost indexes now follow.
@@ -139,7 +139,7 @@ impl Ending<'_, '_> {
     async fn read_in_sessions(&mut self) -> Result<(), Stop> {
         let ranges: Vec<_> =
             self.ranges().await?.into_iter().map(|(start, end)| (start.max(end - BACKLOG), end)).collect();
-        for node in self.nemesis.all() {
+        for node in self.client.nodes() {
             let mut reader =
                 Reader::new(self.kafka.client("final"), node, Arc::clone(&self.kafka.partitions), &ranges);
             self.nemesis
@@ -318,7 +318,7 @@ impl Ending<'_, '_> {
             };
             let coordinator = self.nemesis.until(&format!("the offsets of {group}"), read).await?;
             // A former coordinator must refuse, or give the same offsets. The history has what it gives.
-            for node in self.nemesis.others(coordinator) {
+            for node in self.client.shared.context.nodes_except(coordinator) {
                 drop(commits::fetch_offsets(&mut self.client, node, &group, &subscribed).await);
             }
         }

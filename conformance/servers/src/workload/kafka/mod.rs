@@ -8,6 +8,7 @@ mod client;
 mod commits;
 mod consumer_members;
 mod corruption;
+mod dedicated_controllers;
 mod ending;
 mod epochs;
 mod errors;
@@ -65,7 +66,7 @@ use tokio::time::Instant;
 use super::message_rules::Cause;
 use super::recorder::lock;
 use super::schedule::STALLED;
-use super::{Completed, Context, Nemesis, Stop, Workload};
+use super::{Completed, Context, Nemesis, Reason, Stop, Workload};
 use client::Client;
 use settings::{
     AUTO_CREATION, CLASSIC_GROUP_SIZE, CONSUMER_SESSION, EXPIRY_INTERVAL, FETCH_BYTES, GROUP_SIZE, PAGE_SIZE,
@@ -96,6 +97,7 @@ const STANDALONE_GROUPS: usize = 3;
 
 const CREATIONS_MAX: usize = 16;
 
+const LOST_CONTROLLERS: &str = "lost-controllers";
 const PENDING_SHRINK: &str = "pending-shrink";
 const UNCONFIRMED_EXPANSION: &str = "unconfirmed-expansion";
 
@@ -352,7 +354,8 @@ impl Workload for Kafka {
         "WriteTxnMarkers request from nodes",
     ];
 
-    const OWN_SEQUENCES: &[(&str, usize)] = &[(PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
+    const OWN_SEQUENCES: &[(&str, usize)] =
+        &[(LOST_CONTROLLERS, 2), (PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
 
     const SURVIVES_KILL_WHILE_JOINING: bool = true;
 
@@ -430,7 +433,11 @@ impl Workload for Kafka {
     }
 
     async fn health(&self) -> Result<(), String> {
-        view::health(&self.shared).await
+        if !self.shared.context.has_dedicated_controllers() {
+            return view::health(&self.shared).await;
+        }
+        let (of_brokers, of_controllers) = tokio::join!(biased; view::health(&self.shared), dedicated_controllers::health(self.client("health")));
+        of_brokers.and(of_controllers)
     }
 
     /// Transactions are left out: a marker for a paused node waits for `request.timeout.ms`.
@@ -472,6 +479,21 @@ impl Workload for Kafka {
         shutdown::run(self, nemesis).await
     }
 
+    fn can_play(name: &str, nemesis: &Nemesis<'_, Op>) -> Completed {
+        let can_kill = nemesis.can(Capability::Processes);
+        let (has_all, need) = match name {
+            LOST_CONTROLLERS => (
+                can_kill && !nemesis.dedicated_controllers().is_empty(),
+                "a cluster with dedicated controllers that can be killed",
+            ),
+            _ => (
+                can_kill && nemesis.all().len() >= 3 && nemesis.has_proxies(),
+                "a cluster of three nodes that have proxies and can be killed",
+            ),
+        };
+        if has_all { Ok(()) } else { Err(Reason::needs(need)) }
+    }
+
     async fn play_own_sequence(
         &self,
         name: &str,
@@ -479,6 +501,7 @@ impl Workload for Kafka {
         rng: &mut Rng,
     ) -> Result<Completed, Stop> {
         match name {
+            LOST_CONTROLLERS => dedicated_controllers::lose_all(self, nemesis, rng).await,
             PENDING_SHRINK => isr_changes::pending_shrink(self, nemesis).await,
             UNCONFIRMED_EXPANSION => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
             _ => Err(Stop::Inconclusive(format!("the suite has no sequence {name}"))),

@@ -143,7 +143,7 @@ pub(super) async fn end(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     let remove = async || at_any_node(&mut client, &remove).await.map_err(|it| it.to_string());
     nemesis.until("the removal of the cluster's defaults", remove).await?;
     overrule_files(kafka, nemesis).await?;
-    for node in nemesis.all() {
+    for node in kafka.shared.context.nodes() {
         let are_gone = async || {
             let all = describe(&mut client, node, CLUSTER.0, CLUSTER.1).await.map_err(|it| it.to_string())?;
             let left = all

@@ -82,7 +82,7 @@ pub(super) async fn start(kafka: &mut Kafka) {
     if kafka.shared.context.is_shared {
         return;
     }
-    let (mut client, nodes) = (kafka.client(CLIENT), kafka.shared.context.ids.len());
+    let (mut client, nodes) = (kafka.client(CLIENT), kafka.shared.context.nodes().len());
     // The checks of DeleteRecords and of `min.insync.replicas` take the replicas to be fixed.
     let own = kafka.partitions.iter().filter(|one| {
         one.index == INDEX && one.policy != Policy::Deleted && !one.topic.ends_with(MIN_ISR_ALL)

@@ -25,6 +25,8 @@ struct Roles {
     controller: Node,
     stopping: Node,
     late: Node,
+    /// A broker whose metadata is not delayed.
+    current: Node,
 }
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
@@ -42,15 +44,17 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     nemesis.repair()
 }
 
-/// `None` if the controller is not one of the brokers.
+/// `None` if the controller is not one of the nodes.
 async fn roles(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Option<Roles>, Stop> {
     // A broker that leads nothing exits at once.
     kafka.await_health(nemesis).await?;
     kafka.move_leaders().await;
     kafka.await_health(nemesis).await?;
     Ok(lock(&kafka.shared.view).controller().map(|controller| {
-        let others = nemesis.others(controller);
-        Roles { controller, stopping: others[0], late: others[others.len() - 1] }
+        let context = &kafka.shared.context;
+        let others = context.nodes_except(controller);
+        let current = if context.is_only_controller(controller) { others[1] } else { controller };
+        Roles { controller, stopping: others[0], late: others[others.len() - 1], current }
     }))
 }
 
@@ -58,14 +62,16 @@ async fn roles(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Option<Ro
 async fn hand_over(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let mut found = String::new();
     for _ in 0..ATTEMPTS {
-        let Some(Roles { controller, stopping, late }) = roles(kafka, nemesis).await? else { return Ok(()) };
+        let Some(Roles { controller, stopping, late, current }) = roles(kafka, nemesis).await? else {
+            return Ok(());
+        };
         nemesis.add_rule(&format!("delay 400ms all Fetch response to n{late} topic=__cluster_metadata"))?;
         let has_exited = nemesis.stop(stopping).await?;
         view::refresh(&kafka.shared).await;
         let stale = {
             let view = lock(&kafka.shared.view);
             let is_undisturbed =
-                has_exited && view.lists(controller, late) && view.controller() == Some(controller);
+                has_exited && view.lists(current, late) && view.controller() == Some(controller);
             view.partition_led_by(late, stopping).filter(|_| is_undisturbed)
         };
         nemesis.release();
@@ -81,7 +87,7 @@ async fn hand_over(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), S
 
 /// A broker dies during its shutdown, and the controller restarts before it has noticed.
 async fn interrupt(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-    let Some(Roles { controller, stopping, late }) = roles(kafka, nemesis).await? else { return Ok(()) };
+    let Some(Roles { controller, stopping, late, .. }) = roles(kafka, nemesis).await? else { return Ok(()) };
     nemesis.add_rule(&format!("hold all Fetch response to n{late} topic=__cluster_metadata"))?;
     nemesis.stop_within(stopping, INTERRUPTION).await?;
     nemesis.kill(&[controller])?;

@@ -268,7 +268,7 @@ async fn raise_min_isr(
         client.leave_out("raising min.insync.replicas", &failure);
         return Ok(());
     }
-    for node in nemesis.all() {
+    for node in client.shared.context.nodes() {
         let has_it =
             async || describe(client, node, partition, MIN_ISR).await.is_ok_and(|found| *found == *value);
         if !nemesis.wait_for(ADMIN_TIMEOUT, has_it).await? {
@@ -285,7 +285,7 @@ pub(super) async fn create(
     nemesis: &mut Nemesis<'_, Op>,
 ) -> Result<Vec<Partition>, Stop> {
     let shared = Arc::clone(&client.shared);
-    let (context, size) = (&shared.context, shared.context.ids.len());
+    let (context, size) = (&shared.context, shared.context.nodes().len());
     let (most, spread) = (size.min(3), size.clamp(2, 3) as i32);
     let quorum = if size > 2 { 2 } else { client.rng.usize(1..=size) };
     let mut wanted = vec![

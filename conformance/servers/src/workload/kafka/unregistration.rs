@@ -29,7 +29,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     kafka.await_health(nemesis).await?;
     kafka.move_leaders().await;
     let controller = lock(&kafka.shared.view).controller().unwrap_or_default();
-    let (lost, mut client) = (nemesis.others(controller)[0], kafka.client("admin"));
+    let (lost, mut client) = (kafka.shared.context.nodes_except(controller)[0], kafka.client("admin"));
     nemesis.kill(&[lost])?;
     client.avoided = Some(lost);
     let is_decided = async || match unregister(&mut client, lost).await {
@@ -42,7 +42,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     if let Err(why) = nemesis.require(TOPICS, &format!("UnregisterBroker for n{lost}"), is_decided).await? {
         return nemesis.repair().map(|()| Err(why.into()));
     }
-    for node in nemesis.others(lost) {
+    for node in nemesis.peers(lost) {
         let is_gone = async || match lists(&mut client, node, lost).await {
             Ok(true) => Err("DescribeCluster still lists it".to_owned()),
             result => result.map(drop).map_err(|failure| failure.to_string()),

@@ -328,7 +328,8 @@ pub(super) async fn poll(mut client: Client, node: Node) {
 pub(super) async fn poll_controller(mut client: Client) {
     loop {
         client.pause(300).await;
-        let node = client.any_node();
+        // All brokers may be cut off from dedicated controllers.
+        let node = client.rng.choice(client.shared.context.all_nodes()).unwrap_or_default();
         // No node is held to the order of these responses, which it only forwards.
         let op = Metadata { topic: "__cluster_metadata".to_owned(), ..Metadata::default() };
         let pending = client.shared.context.recorder.begin(&client.name, None, Op::Metadata(op.clone()));

@@ -82,7 +82,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     }
 
     pub(super) fn all(&self) -> Vec<Node> {
-        self.context.nodes()
+        self.context.all_nodes()
     }
 
     /// Tells the user what the cluster is doing.
@@ -97,6 +97,16 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
 
     pub(super) fn others(&self, node: Node) -> Vec<Node> {
         self.all().into_iter().filter(|other| *other != node).collect()
+    }
+
+    pub(super) fn dedicated_controllers(&self) -> Vec<Node> {
+        self.context.dedicated_controllers()
+    }
+
+    /// The other nodes. With dedicated controllers, only those with this one's role.
+    pub(super) fn peers(&self, node: Node) -> Vec<Node> {
+        let role = |node| self.context.is_only_controller(node);
+        self.others(node).into_iter().filter(|other| role(*other) == role(node)).collect()
     }
 
     pub(super) fn can(&self, capability: Capability) -> bool {

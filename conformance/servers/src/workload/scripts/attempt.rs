@@ -76,7 +76,7 @@ impl Stage {
 /// Three nodes, by what happens to them up to [`Stage::Rejoined`].
 #[derive(Debug, Clone, Copy)]
 pub(in crate::workload) struct Roles {
-    /// At first it is the controller, or the ensemble's leader.
+    /// At first it is the controller, or the ensemble's leader. A dedicated controller is cut off together with it.
     pub(in crate::workload) isolated: Node,
     pub(in crate::workload) lagging: Node,
     pub(in crate::workload) spare: Node,
@@ -161,6 +161,8 @@ pub(in crate::workload) struct Attempt {
     pub(super) stage: watch::Receiver<Stage>,
     pub(super) lost: Arc<OnceLock<Node>>,
     pub(super) roles: Option<Roles>,
+    /// The quorum's leader at first. It is cut off in [`Stage::Isolated`].
+    pub(in crate::workload) deposed: Node,
     pub(super) messages: Option<Messages>,
     pub(super) slowdown: u32,
     pub(super) peers: Arc<[Peer]>,
@@ -401,6 +403,7 @@ mod tests {
             stage,
             lost,
             roles: None,
+            deposed: 1,
             messages: None,
             slowdown: 1,
             peers,

@@ -49,7 +49,8 @@ pub(super) async fn play<W: Scripted>(
     let mut stages =
         Stages { workload, nemesis, all, stage, has_had_election: false, may_hurry, hurries: false };
     stages.restore_leaders().await?;
-    let (context, roles, lost) = (workload.context(), stages.roles(), Arc::new(OnceLock::new()));
+    let (context, deposed, lost) = (workload.context(), stages.main_leader(), Arc::new(OnceLock::new()));
+    let roles = stages.roles(deposed);
     let peer = |one: &Pending<W::Script>| Peer {
         script: one.name.clone(),
         prefix: format!("{}script-{}-{number}", context.prefix, one.name),
@@ -63,6 +64,7 @@ pub(super) async fn play<W: Scripted>(
             stage: stages.stage.subscribe(),
             lost: Arc::clone(&lost),
             roles,
+            deposed,
             messages: stages.nemesis.messages(),
             slowdown: context.slowdown,
             peers: Arc::clone(&peers),
@@ -96,7 +98,7 @@ pub(super) async fn play<W: Scripted>(
     }
     if let Some(roles) = roles {
         stages.stall(roles.lagging).await?;
-        stages.isolate(roles.isolated).await?;
+        stages.isolate(roles.isolated, deposed).await?;
     }
     stages.lose_node(&lost).await?;
     stages.restart(lost.get().copied()).await?;
@@ -109,10 +111,11 @@ impl<W: Scripted> Stages<'_, '_, W> {
         self.workload.leaders().get(W::QUORUM_ROLE).copied().unwrap_or(self.nemesis.all()[0])
     }
 
-    fn roles(&self) -> Option<Roles> {
-        let isolated = self.main_leader();
-        let &[spare, .., lagging] = &self.nemesis.others(isolated)[..] else { return None };
-        (self.workload.context().voters >= 3).then_some(Roles { isolated, lagging, spare })
+    fn roles(&self, leader: Node) -> Option<Roles> {
+        let context = self.workload.context();
+        let isolated = if context.is_only_controller(leader) { context.nodes()[0] } else { leader };
+        let &[spare, .., lagging] = &context.nodes_except(isolated)[..] else { return None };
+        (context.voters >= 3).then_some(Roles { isolated, lagging, spare })
     }
 
     async fn restore_leaders(&mut self) -> Result<(), Stop> {
@@ -142,10 +145,11 @@ impl<W: Scripted> Stages<'_, '_, W> {
         self.enter(Stage::Lagging, None).await
     }
 
-    async fn isolate(&mut self, node: Node) -> Result<(), Stop> {
+    async fn isolate(&mut self, node: Node, leader: Node) -> Result<(), Stop> {
+        let nodes = if node == leader { vec![node] } else { vec![leader, node] };
         let is_cut = self.is_awaited(Stage::Restarted) && self.nemesis.can(Capability::Links);
         if is_cut {
-            self.nemesis.isolate(&[node])?;
+            self.nemesis.isolate(&nodes)?;
         }
         self.nemesis.release();
         // The first cut may show that connections bypass it.
@@ -154,11 +158,11 @@ impl<W: Scripted> Stages<'_, '_, W> {
         }
         self.enter(Stage::Isolated, Some(node)).await?;
         if is_cut {
-            self.workload.await_resignation(node, self.nemesis).await?;
+            self.workload.await_resignation(leader, self.nemesis).await?;
         }
         let crashes = self.workload.context().has_crashes && self.nemesis.can(Capability::Processes);
         if crashes && self.is_awaited(Stage::Restarted) {
-            self.nemesis.kill(&[node])?;
+            self.nemesis.kill(&nodes)?;
         }
         self.nemesis.repair()?;
         self.restore_leaders().await?;
@@ -169,7 +173,7 @@ impl<W: Scripted> Stages<'_, '_, W> {
         let can_lose = self.nemesis.can(Capability::Processes) && self.workload.context().voters >= 3;
         if can_lose && self.is_awaited(Stage::Restarted) {
             self.workload.await_health(self.nemesis).await?;
-            let node = *lost.get_or_init(|| self.nemesis.others(self.main_leader())[0]);
+            let node = *lost.get_or_init(|| self.workload.context().nodes_except(self.main_leader())[0]);
             self.nemesis.kill(&[node])?;
         }
         self.enter(Stage::NodeLost, lost.get().copied()).await?;

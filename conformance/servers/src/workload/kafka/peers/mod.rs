@@ -310,7 +310,7 @@ impl Cluster {
         for voter in &quorum.current_voters {
             let node = client.node_of(voter.replica_id);
             let node = node.filter(|node| client.shared.context.controllers.contains_key(node));
-            let node = node.ok_or(Failure::Unsupported("voters that are brokers too"))?;
+            let node = node.ok_or(Failure::Unsupported("voters among the nodes"))?;
             let replica = Replica { id: voter.replica_id, directory: voter.replica_directory_id };
             match replica.id == quorum.leader_id {
                 true => leader = Some((node, replica)),
@@ -318,8 +318,9 @@ impl Cluster {
             }
         }
         let (node, leader) = leader.ok_or_else(|| Failure::missing("leader"))?;
-        let id = cluster_id(client, node).await?.ok_or(Failure::Unsupported("cluster id"))?;
-        let versions = client.ask(node, api_versions(), i16::MAX, TIMEOUT).await?;
+        let broker = if client.shared.context.is_only_controller(node) { client.any_node() } else { node };
+        let id = cluster_id(client, broker).await?.ok_or(Failure::Unsupported("cluster id"))?;
+        let versions = client.ask(broker, api_versions(), i16::MAX, TIMEOUT).await?;
         let features = versions.supported_features.iter().map(|supported| {
             let finalized = versions.finalized_features.iter().find(|it| it.name == supported.name);
             let level = finalized.map(|it| it.max_version_level);

@@ -15,7 +15,7 @@ use super::requests::Request;
 use super::script::{Script, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNKNOWN_BROKER, creating};
 use crate::wire::describe_quorum;
-use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, wrong};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, wrong};
 
 /// `User:ANONYMOUS`, as Kafka's default principal builder writes it.
 const PRINCIPAL: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
@@ -81,7 +81,7 @@ pub(super) async fn envelopes(s: &mut Script) -> Step {
 /// A broker hides a change of controllers from its clients, and the deposed controller refuses an envelope that it has begun.
 /// What the broker forwards has the same result however often it arrives.
 pub(super) async fn forwarded_failover(s: &mut Script) -> Step {
-    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    let spare = s.attempt.roles()?.spare;
     s.create_replicas(&[spare], &[]).await?;
     let (quorum, mut deposed, _) = s.controllers().await?;
     let mut unknown = s.delete_topic();
@@ -90,7 +90,7 @@ pub(super) async fn forwarded_failover(s: &mut Script) -> Step {
     s.await_stage(Stage::Isolated).await?;
     // A request may time out after that.
     s.attempt.set_deadline(TIMEOUT_MS as u64 / 2);
-    if quorum.leader_id != s.id_of(isolated) {
+    if quorum.leader_id != s.id_of(s.attempt.deposed) {
         s.attempt.disturb();
     }
     let (step, mut admins) = ("a change of controllers", [(); 6].map(|()| Admin::at_broker(s, spare)));

@@ -24,8 +24,9 @@ const TAIL_RECORDS: usize = 800;
 impl Script {
     async fn quorum(&mut self) -> Step<PartitionData> {
         let it = self.ok("the quorum", describe_quorum()).await?;
-        let voters = self.broker_ids()[..self.client.shared.context.voters].to_vec();
-        // Other launch files may have controllers that are no brokers.
+        let context = &self.client.shared.context;
+        let voters = Vec::from_iter(context.ids.values().copied().take(context.voters));
+        // Other launch files may start their controllers as services.
         if voters.contains(&it.leader_id) {
             same("the voters", sorted(it.current_voters.iter().map(|it| it.replica_id)), sorted(voters))?;
         }

@@ -49,7 +49,7 @@ pub(in crate::workload::kafka) const NO_ROLL_BY_AGE: (&str, &str) = ("segment.ms
 
 impl Script {
     pub(super) fn broker_ids(&self) -> Vec<i32> {
-        self.client.shared.context.ids.values().copied().collect()
+        self.client.shared.context.nodes().into_iter().map(|node| self.id_of(node)).collect()
     }
 
     pub(super) fn topic(

@@ -1,0 +1,157 @@
+//! What the seed draws for a new cluster: its nodes, their roles and their settings.
+
+use std::collections::BTreeMap;
+
+use fastrand::Rng;
+use highwater_conformance_suite::targets::Fault;
+
+use super::round::Round;
+use super::{Statuses, Workload};
+use crate::Launch;
+use crate::launch::file::Feature;
+
+/// The nodes and voters of consecutive seeds, so that a short run has each kind of cluster. Seed 1 has three nodes.
+const SIZES: [(usize, usize); 12] =
+    [(3, 3), (3, 3), (1, 1), (4, 3), (3, 3), (5, 5), (2, 2), (3, 3), (4, 4), (3, 3), (5, 3), (6, 5)];
+
+/// The places in [`SIZES`] that get dedicated controllers instead, if the launch file allows.
+const DEDICATED: [usize; 2] = [3, 7];
+
+/// How many controllers such a cluster has, and its fewest brokers. One of each kind may then fail.
+const CONTROLLERS: usize = 3;
+const BROKERS_MIN: usize = 3;
+
+pub(crate) struct Shape {
+    pub(crate) ids: Vec<i32>,
+    /// The last nodes, which are only brokers or observers.
+    pub(crate) non_voters: Vec<i32>,
+    /// Whether the others are only controllers.
+    pub(crate) has_dedicated_controllers: bool,
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+impl Shape {
+    /// Whether a node serves clients.
+    pub(super) fn serves(&self, id: i32) -> bool {
+        !self.has_dedicated_controllers || self.non_voters.contains(&id)
+    }
+}
+
+pub(super) fn draw<W: Workload>(
+    launch: &Launch,
+    round: Round<'_>,
+    rng: &mut Rng,
+    statuses: &Statuses,
+) -> Result<Shape, Fault> {
+    let place = (round.seed % SIZES.len() as u64) as usize;
+    let ((drawn, voters), dedicated) = (SIZES[place], size_with_controllers(launch, round, place)?);
+    let size = dedicated.or(round.nodes.map(usize::from)).unwrap_or_else(|| launch.nearest_size(drawn));
+    let controllers = if dedicated.is_some() { CONTROLLERS } else { 0 };
+    launch.admit(size, BTreeMap::new())?;
+    let mut settings = BTreeMap::new();
+    for (key, value) in W::settings(rng, size - controllers, round.seed) {
+        if value.contains("{{data}}") && !launch.sees_data_directory() {
+            continue;
+        }
+        let need = W::SETTINGS_THAT_NEED.iter().find(|it| it.0 == key).map(|it| &it.1);
+        match launch.admit(size, [(key.to_owned(), value)].into()) {
+            Ok(admitted)
+                if need.is_some_and(|need| {
+                    !launch.capabilities().contains(need) || !admitted.contains_key(key)
+                }) =>
+            {
+                statuses.leave_out(format!(
+                    "{key} in the nodes' files, which {} does not allow for",
+                    launch.origin
+                ));
+            }
+            Ok(admitted) => settings.extend(admitted),
+            Err(_) => statuses.leave_out(format!(
+                "settings that {} does not pass on, such as sizes of segments and snapshots",
+                launch.origin
+            )),
+        }
+    }
+    let ids: Vec<i32> = (1..).take(size).collect();
+    // The other nodes can fail without the quorum, and follow it as observers.
+    let has_roles = launch.has_roles() || launch.has_observers();
+    let voters = match dedicated {
+        Some(_) => CONTROLLERS,
+        None if size == drawn => voters,
+        None => rng.choice([3, size]).unwrap_or(size),
+    };
+    let non_voters: Vec<i32> = ids.iter().copied().skip(voters).filter(|_| has_roles).collect();
+    Ok(Shape { ids, non_voters, has_dedicated_controllers: dedicated.is_some(), settings })
+}
+
+/// The size of the cluster, if it gets dedicated controllers.
+fn size_with_controllers(launch: &Launch, round: Round<'_>, place: usize) -> Result<Option<usize>, Fault> {
+    let (is_allowed, fewest) = (launch.has(Feature::DedicatedControllers), CONTROLLERS + BROKERS_MIN);
+    if !round.has_dedicated_controllers {
+        let is_drawn = is_allowed && round.nodes.is_none() && DEDICATED.contains(&place);
+        return Ok(Some(launch.nearest_size(fewest)).filter(|size| is_drawn && *size >= fewest));
+    }
+    let (origin, drawn) = (&launch.origin, fewest.max(CONTROLLERS + SIZES[place].0));
+    let why = match round.nodes.map_or_else(|| launch.nearest_size(drawn), usize::from) {
+        _ if launch.is_ensemble() => "ZooKeeper's servers have no such role; remove the flag".to_owned(),
+        _ if !is_allowed => {
+            format!("add \"dedicated-controllers\" to the capabilities in {origin} (specs/launch.md)")
+        }
+        size if size < fewest => {
+            format!("found {size} nodes, expected at least {fewest}; change --nodes, or `nodes` in {origin}")
+        }
+        size => return Ok(Some(size)),
+    };
+    Err(Fault::Broken(format!("--dedicated-controllers: {why}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::time::Duration;
+
+    use super::super::kafka::Kafka;
+    use super::*;
+
+    const ALLOWED: &str = "capabilities = ['dedicated-controllers']";
+
+    /// How many nodes are only controllers, only brokers, and both.
+    fn roles(keys: &str, seed: u64, nodes: Option<u8>, is_chosen: bool) -> Result<[usize; 3], String> {
+        let node = "[node]\nports = ['client', 'controller']\ncommand = 'x {{process.roles}} {{settings}}'";
+        let launch = Launch::parse(&format!("{keys}\n{node}"), "x.toml", Path::new("/"), &[]).unwrap();
+        let round = Round {
+            seed,
+            nodes,
+            has_dedicated_controllers: is_chosen,
+            time: Duration::ZERO,
+            extension: Duration::ZERO,
+            is_alone: false,
+            turns: None,
+            sequences: &[],
+        };
+        let shape = draw::<Kafka>(&launch, round, &mut Rng::with_seed(1), &Statuses::default());
+        let shape = shape.map_err(|fault| fault.to_string())?;
+        let controllers = shape.ids.iter().filter(|id| !shape.serves(**id)).count();
+        Ok([controllers, shape.non_voters.len(), shape.ids.len() - controllers - shape.non_voters.len()])
+    }
+
+    #[test]
+    fn only_a_file_that_allows_it_gets_dedicated_controllers() {
+        assert_eq!(roles(ALLOWED, 3, None, false), Ok([3, 3, 0]));
+        assert_eq!(roles(ALLOWED, 1, None, false), Ok([0, 0, 3]));
+        assert_eq!(roles(ALLOWED, 3, Some(4), false), Ok([0, 1, 3]));
+        assert_eq!(roles(&format!("{ALLOWED}\nnodes = [1, 4]"), 3, None, false), Ok([0, 1, 3]));
+        assert!((0..24).all(|seed| roles("", seed, None, false).unwrap()[0] == 0));
+    }
+
+    #[test]
+    fn flag_gives_each_cluster_three_controllers_or_says_what_is_missing() {
+        assert_eq!(
+            [1, 2, 5].map(|seed| roles(ALLOWED, seed, None, true).unwrap()),
+            [[3, 3, 0], [3, 3, 0], [3, 5, 0]]
+        );
+        assert_eq!(roles(ALLOWED, 1, Some(7), true), Ok([3, 4, 0]));
+        assert!(roles(ALLOWED, 1, Some(5), true).unwrap_err().contains("found 5 nodes, expected at least 6"));
+        assert!(roles("", 1, None, true).unwrap_err().contains("to the capabilities in x.toml"));
+    }
+}
