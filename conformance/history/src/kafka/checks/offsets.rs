@@ -112,11 +112,14 @@ pub(super) fn deleted_records_stay_deleted(log: &Log<'_>) -> Checked {
             .unwrap_or_default();
         let followers =
             around.iter().take(1).flat_map(|view| &view.op.isr).filter(|node| Some(**node) != deletion.node);
-        for follower in followers.filter(|node| {
-            around
-                .iter()
-                .all(|view| view.op.isr.contains(node) && view.op.leader_epoch == around[0].op.leader_epoch)
-        }) {
+        // A follower can be fenced and return within one epoch, and another node may have shown that.
+        let stays = |node: &&Node| {
+            let from = views.partition_point(|view| view.start < around[0].start);
+            let between = views[from..].iter().take_while(|view| view.start <= around[1].start);
+            around[0].op.leader_epoch == around[1].op.leader_epoch
+                && between.filter(|view| view.is_ok()).all(|view| view.op.isr.contains(node))
+        };
+        for follower in followers.filter(stays) {
             by_node.entry(Some(*follower)).or_default().push((deletion, around.clone()));
         }
         by_node.entry(deletion.node).or_default().push((deletion, Vec::new()));

@@ -257,6 +257,9 @@ fn what_kafka_permits_is_no_anomaly() {
             "COMPACTED; 1 n1 ok produce [k=a j=b] offset=0; 2 n1 unknown produce [k=c]; 3 n1 ok fetch [j=b@1] offset=0 high_watermark=3",
         ),
         ("a deletion timed out", "1 n1 ok produce [a b] offset=0; 2 n1 unknown delete-records offset=2; 3 n1 ok list-offsets timestamp=-2 offset=2"),
+        ("a follower was fenced during a deletion",
+            "LEADS; 1 n1 ok delete-records offset=3; 2 n2 ok fetch offset=2 log_start_offset=0; 2 n3 ok metadata leader=1 leader_epoch=0 isr=[1]
+             3 n1 ok metadata leader=1 leader_epoch=0 isr=[1,2]"),
         ("the log start was not on disk", "1 n1 ok delete-records offset=3; 2 n1 kill; 3 n1 start; 4 n1 ok list-offsets timestamp=-2 offset=0"),
         ("a deposed leader", "1 n2 ok list-offsets timestamp=-1 offset=5 leader_epoch=1; 2 n1 ok list-offsets timestamp=-1 offset=4 leader_epoch=0"),
         ("concurrent requests", "1-3 n1 ok produce [a] offset=0; 2-4 n1 ok list-offsets timestamp=-1 offset=0"),

@@ -218,6 +218,8 @@ pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partitio
                 earlier => earlier.unwrap_or(0).min(end),
             };
             delete(&mut client, node, partition, offset).await?;
+            // This comes at once, before a follower that was fenced can return.
+            record_partition(&mut client, node, partition).await?;
             if client.rng.u8(..4) == 0 {
                 let offset = if client.rng.bool() { BEYOND_END } else { offset / 2 };
                 drop(delete(&mut client, node, partition, offset).await);
@@ -241,7 +243,6 @@ pub(super) async fn delete_records(mut client: Client, partitions: Arc<[Partitio
                     );
                 }
             }
-            record_partition(&mut client, node, partition).await?;
             if partition.newest(&client).is_some_and(|view| view.isr.len() == view.replicas.len()) {
                 followed.insert(partition.index, (node, epoch));
             }
