@@ -11,6 +11,7 @@ mod metadata;
 mod offsets;
 mod producers;
 mod records;
+mod stale_retries;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -117,6 +118,19 @@ pub(crate) fn all() -> impl Iterator<Item = Check> {
 }
 
 pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
+    let all = run_tables(operations);
+    let doubted = (!all.anomalies.is_empty()).then(|| stale_retries::as_unknown(operations));
+    let Some(mut rest) = doubted.flatten().map(|operations| run_tables(&operations)) else { return all };
+    let is_explained = |one: &Anomaly| rest.anomalies.iter().all(|other| other.clause != one.clause);
+    let explained = all.anomalies.into_iter().find(is_explained).map(|one| {
+        let found = format!("{}; it was a retry, and another leader had deleted that offset", one.found);
+        Anomaly { found, ..one }
+    });
+    rest.warnings.extend(explained);
+    rest
+}
+
+fn run_tables(operations: &[Operation<Op>]) -> Findings {
     let index = Index::of(operations);
     let (mut found, mut unverified) = (Vec::new(), Vec::new());
     let mut add = |check: &Check, checked: Checked, context: &dyn Fn() -> Vec<usize>| {

@@ -329,6 +329,27 @@ fn defects_of_kafka_are_warnings() {
 }
 
 #[test]
+fn retry_is_excused_only_at_an_offset_that_another_leader_has_deleted() {
+    let clauses = |deletion: &str| {
+        let text = format!(
+            "1 n1 unknown produce [a] FIRST; 2 n2 unknown produce [b]; 3 n2 ok fetch [b@0] offset=0; {deletion}; 6 n1 ok produce [a] FIRST offset=0"
+        );
+        let findings = history(&expanded(&text)).check();
+        [findings.anomalies, findings.warnings].map(|all| all.first().map(|one| one.clause))
+    };
+    assert_eq!(clauses("4-5 n2 unknown delete-records offset=1"), [None, Some("isr/safety/3")]);
+    for deletion in [
+        "",
+        "4 n2 ok delete-records offset=0",
+        "4 n1 ok delete-records offset=1",
+        "4 n2 failed:OFFSET_OUT_OF_RANGE delete-records offset=1",
+        "7 n2 ok delete-records offset=1",
+    ] {
+        assert_eq!(clauses(deletion), [Some("isr/safety/3"), None], "{deletion}");
+    }
+}
+
+#[test]
 fn lost_metadata_of_an_offset_is_named() {
     let findings =
         history("1 n1 ok offset-commit offset=1 metadata=m; 2 n1 ok offset-fetch offset=1").check();
