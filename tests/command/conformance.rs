@@ -76,6 +76,18 @@ fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
     ends(2, &["conformance", "--random", "20"]);
 }
 
+/// In the second, the leader never had the deleted records.
+#[test]
+fn former_leader_does_not_acknowledge_a_retry_that_it_never_committed() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/kafka-rules/isr");
+    for name in ["deleted-tail.scenario", "deleted-tail-at-late-leader.scenario"] {
+        contains(
+            &ends(0, &["replay", utf8(&folder.join(name)), "--target", "reference"]),
+            &["1 pass: holds"],
+        );
+    }
+}
+
 #[test]
 fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw_alone() {
     let file = scratch("counterexample").join("figure-8.scenario");

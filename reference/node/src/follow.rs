@@ -239,7 +239,7 @@ impl<D: Disk> Broker<D> {
         let (start, end, committed) =
             (replica.core.log().start(), replica.core.log().end(), replica.core.high_watermark());
         replica.core.fetched(ports.now, leader, fetch, &fetched);
-        let truncated = replica.core.log().end().max(start)..end;
+        let truncated = replica.core.log().end().max(start).max(fetched.log_start)..end;
         if !truncated.is_empty() {
             ports.report(truncation_warning(replica.log.directory(), leader, truncated, committed));
         }

@@ -228,6 +228,18 @@ fn leader_that_forgot_the_epoch_lets_compare_from_its_start() {
     // A follower with more records of that epoch has records that the leader lacks.
     let fetch = PartitionFetch { offset: 22, ..fetch };
     assert_eq!(core.fetch(NOW, reader, &fetch).diverging, Some(EpochEnd { epoch: 4, end: 20 }));
+    // Outside the ISR, its records before the start may never have been committed.
+    let reader = Reader::Replica { id: NodeId(3), broker_epoch: 1 };
+    for offset in [20, 22] {
+        let diverging = core.fetch(NOW, reader, &PartitionFetch { offset, ..fetch }).diverging;
+        assert_eq!((diverging, core.follower(NodeId(3))), (Some(EpochEnd { epoch: -1, end: 20 }), None));
+    }
+    for (offset, last_epoch) in [(20, -1), (22, 5)] {
+        assert_eq!(core.fetch(NOW, reader, &PartitionFetch { offset, last_epoch, ..fetch }).diverging, None);
+    }
+    // An eligible replica has all committed records, and may be elected before it could return to the start.
+    core.assign(NOW, &PartitionState { elr: vec![NodeId(3)], ..state(Some(1), 6, 4) });
+    assert_eq!(core.fetch(NOW, reader, &PartitionFetch { offset: 20, ..fetch }).diverging, None);
 }
 
 #[test]

@@ -59,7 +59,12 @@ impl FetchResponse<'_> {
     /// Where the fetch is in the log, unless it must be rejected whatever its position.
     pub(crate) fn located(&self) -> Option<Located> {
         let is_fenced = self.is_barred() || self.replica.fence(self.request.leader_epoch).is_some();
-        (!is_fenced).then(|| self.replica.locate(self.request))
+        let state = self.replica.state;
+        let is_trusted = match self.fetcher {
+            Fetcher::Follower { id, .. } => state.isr.contains(&id) || state.elr.contains(&id),
+            _ => true,
+        };
+        (!is_fenced).then(|| self.replica.locate_if(is_trusted, self.request))
     }
 
     fn limit(&self) -> Offset {

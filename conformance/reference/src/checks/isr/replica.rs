@@ -45,12 +45,17 @@ impl<'a> ReplicaState<'a> {
     }
 
     pub(crate) fn locate(&self, fetch: &PartitionFetch) -> Located {
+        self.locate_if(true, fetch)
+    }
+
+    /// Only a reader that `is_trusted` is taken to match records whose epochs are unknown (`isr/truncate/7`).
+    pub(super) fn locate_if(&self, is_trusted: bool, fetch: &PartitionFetch) -> Located {
         let (log, outside) = (self.log, Located::Refused(PartitionError::OffsetOutOfRange));
         if fetch.offset < log.start() || fetch.last_epoch > self.state.leader_epoch {
             return outside;
         }
         let mut shared = self.end_of(fetch.last_epoch);
-        if shared.epoch == NO_EPOCH && log.start() > 0 && log.base_epoch() == NO_EPOCH {
+        if is_trusted && shared.epoch == NO_EPOCH && log.start() > 0 && log.base_epoch() == NO_EPOCH {
             // The epochs of deleted records are unknown.
             shared.epoch = fetch.last_epoch;
         }

@@ -270,7 +270,7 @@ impl Leader {
         {
             return replica.answer(Some(PartitionError::NotLeaderOrFollower));
         }
-        let position = replica.locate(fetch);
+        let position = replica.locate_follower(id, fetch);
         let counted = match position {
             // A follower that sends no leader epoch may since have been told to truncate in another epoch.
             Position::Confirmed => fetch.leader_epoch >= 0 || replica.rules.fetch_fence() == Fence::Open,

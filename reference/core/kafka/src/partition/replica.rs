@@ -149,18 +149,37 @@ impl Replica {
         if fetch.offset > self.log.end() { Position::OutOfRange } else { Position::Confirmed }
     }
 
-    fn diverging(&self, fetch: &PartitionFetch) -> Option<EpochEnd> {
-        let mut end = self.log.end_of(fetch.last_epoch);
-        // A leader knows its own epoch even if it has no records in it yet (as in Kafka's epoch cache).
-        if fetch.last_epoch == self.state.leader_epoch && self.state.leader == Some(self.config.me) {
-            end = EpochEnd { epoch: fetch.last_epoch, end: self.log.end() };
+    /// Like [`Self::locate`]. But where the leader has no epoch to compare with, only the ISR and ELR show that a
+    /// follower's records below the log start offset were committed. Any other follower must drop them, and their
+    /// producers' state (`isr/truncate/7`).
+    pub(super) fn locate_follower(&self, id: NodeId, fetch: &PartitionFetch) -> Position {
+        let position = self.locate(fetch);
+        let is_complete = self.in_isr(id) || self.state.elr.contains(&id);
+        if matches!(position, Position::OutOfRange) || fetch.last_epoch < 0 || is_complete {
+            return position;
         }
+        let end = self.end_of(fetch.last_epoch);
+        if end.epoch == NO_EPOCH && self.has_forgotten_epochs() { Position::Diverging(end) } else { position }
+    }
+
+    /// Whether the epoch of the record before the log start offset is unknown.
+    fn has_forgotten_epochs(&self) -> bool {
+        self.log.start() > 0 && self.log.base_epoch() == NO_EPOCH
+    }
+
+    /// A leader knows its own epoch even if it has no records in it yet (as in Kafka's epoch cache).
+    fn end_of(&self, epoch: Epoch) -> EpochEnd {
+        let is_own = epoch == self.state.leader_epoch && self.state.leader == Some(self.config.me);
+        if is_own { EpochEnd { epoch, end: self.log.end() } } else { self.log.end_of(epoch) }
+    }
+
+    fn diverging(&self, fetch: &PartitionFetch) -> Option<EpochEnd> {
+        let mut end = self.end_of(fetch.last_epoch);
         match self.rules.divergence() {
             Divergence::EpochAndEnd => {
                 // Any records of the reader's last epoch have been deleted here, so the only thing left to
                 // compare with is the start of the first known epoch (as in Kafka's epoch cache).
-                let forgotten = self.log.start() > 0 && self.log.base_epoch() == NO_EPOCH;
-                if end.epoch == NO_EPOCH && forgotten {
+                if end.epoch == NO_EPOCH && self.has_forgotten_epochs() {
                     end.epoch = fetch.last_epoch;
                 }
                 (end.epoch < fetch.last_epoch || end.end < fetch.offset).then_some(end)
