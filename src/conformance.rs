@@ -66,7 +66,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
         }
         target.at_once = copies.into();
     }
-    let mut plan = explore::plan(arguments, parts)?;
+    let mut plan = explore::plan(arguments, &target, parts)?;
     let sinks = Sinks::open(arguments)?;
     prepare()?;
     let cases = chosen.iter().map(|item| suite::unfinished(&target, item, &options, INTERRUPTED));

@@ -5,9 +5,9 @@ use std::path::Path;
 use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::explore::{Explored, PARTS, Part, Plan};
 use highwater_conformance_suite::results::{CaseReport, Report};
-use highwater_conformance_suite::scenario::Scenario;
+use highwater_conformance_suite::scenario::{Scenario, ScenarioKind};
 use highwater_conformance_suite::selection;
-use highwater_conformance_suite::suite::{Item, Known};
+use highwater_conformance_suite::suite::{Item, Known, Target};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::svg;
 
@@ -54,7 +54,11 @@ fn named(arguments: &ConformanceArguments, items: &[Item]) -> Result<(Vec<Item>,
     Ok((if all_written { items.to_vec() } else { named }, parts))
 }
 
-pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result<Plan, Failure> {
+pub(super) fn plan(
+    arguments: &ConformanceArguments,
+    target: &Target,
+    parts: Vec<Part>,
+) -> Result<Plan, Failure> {
     let searches = parts.iter().any(Part::is_search);
     for (flag, unused) in [
         ("--search-time", arguments.search_time.is_some() && parts.is_empty()),
@@ -78,6 +82,14 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
                 "{flag}: no workload is selected; add `workload` to the cases"
             )));
         }
+    }
+    if arguments.dedicated_controllers {
+        let checked = match parts.iter().any(|part| part.is_workload() && part.about == ScenarioKind::Cluster)
+        {
+            true => target.check_dedicated_controllers(arguments.nodes),
+            false => Err("only Kafka has them; add `workload-kafka` to the cases".to_owned()),
+        };
+        checked.map_err(|why| Failure::usage(format!("--dedicated-controllers: {why}")))?;
     }
     if let Some(directory) = &arguments.histories {
         std::fs::create_dir_all(directory).map_err(|error| Failure::output(directory, &error))?;

@@ -63,8 +63,15 @@ fn slow_brokers_take_writes_without_their_dedicated_controllers() {
 fn dedicated_controllers_need_enough_kafka_nodes() {
     let line = "conformance --target reference --dedicated-controllers";
     prints(3, &format!("{line} workload-kafka --nodes 3"), &["found 3 nodes, expected at least 6"]);
-    prints(3, &format!("{line} workload-zookeeper"), &["ZooKeeper's servers have no such role"]);
+    prints(2, &format!("{line} workload-zookeeper"), &["only Kafka has them"]);
     prints(2, &format!("{line} KH"), &["--dedicated-controllers: no workload is selected"]);
+}
+
+#[test]
+fn dedicated_controllers_are_refused_before_any_server_starts() {
+    let line = "conformance --dedicated-controllers --target";
+    prints(2, &format!("{line} reference-tcp --nodes 3"), &["found 3 nodes, expected at least 6"]);
+    prints(2, &format!("{line} coordination-tcp"), &["does not start Kafka nodes for this target"]);
 }
 
 #[test]

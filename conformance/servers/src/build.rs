@@ -152,6 +152,10 @@ impl Builder for Started {
         self.starter.launch.name().to_owned()
     }
 
+    fn check_dedicated_controllers(&self, nodes: Option<u8>) -> Result<(), String> {
+        workload::size_with_controllers(&self.starter.launch, nodes, 0).map(drop)
+    }
+
     fn workload(
         &mut self,
         about: ScenarioKind,

@@ -55,7 +55,7 @@ use left_out::Reason;
 use nemesis::Nemesis;
 use recorder::Recorder;
 pub(crate) use rounds::SIMULATED_ROUND;
-pub(crate) use shape::Shape;
+pub(crate) use shape::{Shape, size_with_controllers};
 use status::Statuses;
 
 /// The clusters that a workload runs on.

@@ -75,9 +75,7 @@ pub(super) fn run<W: Workload>(
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
-    if request.options.dedicated_controllers
-        && matches!(clusters, Clusters::Brokers(..) | Clusters::Servers(_))
-    {
+    if request.options.dedicated_controllers && matches!(clusters, Clusters::Brokers(..)) {
         let why = "--dedicated-controllers: the suite does not start these servers; remove the flag";
         return Err(Fault::Broken(why.to_owned()));
     }

@@ -44,7 +44,7 @@ pub(super) fn draw<W: Workload>(
     statuses: &Statuses,
 ) -> Result<Shape, Fault> {
     let place = (round.seed % SIZES.len() as u64) as usize;
-    let ((drawn, voters), dedicated) = (SIZES[place], size_with_controllers(launch, round, place)?);
+    let ((drawn, voters), dedicated) = (SIZES[place], dedicated_size(launch, round, place)?);
     let size = dedicated.or(round.nodes.map(usize::from)).unwrap_or_else(|| launch.nearest_size(drawn));
     let controllers = if dedicated.is_some() { CONTROLLERS } else { 0 };
     launch.admit(size, BTreeMap::new())?;
@@ -85,24 +85,34 @@ pub(super) fn draw<W: Workload>(
 }
 
 /// The size of the cluster, if it gets dedicated controllers.
-fn size_with_controllers(launch: &Launch, round: Round<'_>, place: usize) -> Result<Option<usize>, Fault> {
-    let (is_allowed, fewest) = (launch.has(Feature::DedicatedControllers), CONTROLLERS + BROKERS_MIN);
-    if !round.has_dedicated_controllers {
-        let is_drawn = is_allowed && round.nodes.is_none() && DEDICATED.contains(&place);
-        return Ok(Some(launch.nearest_size(fewest)).filter(|size| is_drawn && *size >= fewest));
+fn dedicated_size(launch: &Launch, round: Round<'_>, place: usize) -> Result<Option<usize>, Fault> {
+    if launch.is_ensemble() {
+        return Ok(None);
     }
-    let (origin, drawn) = (&launch.origin, fewest.max(CONTROLLERS + SIZES[place].0));
-    let why = match round.nodes.map_or_else(|| launch.nearest_size(drawn), usize::from) {
-        _ if launch.is_ensemble() => "ZooKeeper's servers have no such role; remove the flag".to_owned(),
-        _ if !is_allowed => {
-            format!("add \"dedicated-controllers\" to the capabilities in {origin} (specs/launch.md)")
+    if round.has_dedicated_controllers {
+        let size = size_with_controllers(launch, round.nodes, SIZES[place].0);
+        return size.map(Some).map_err(|why| Fault::Broken(format!("--dedicated-controllers: {why}")));
+    }
+    let is_drawn = round.nodes.is_none() && DEDICATED.contains(&place);
+    Ok(size_with_controllers(launch, None, BROKERS_MIN).ok().filter(|_| is_drawn))
+}
+
+/// The size of a cluster with dedicated controllers and about so many brokers, unless the user has chosen the `nodes`.
+pub(crate) fn size_with_controllers(
+    launch: &Launch,
+    nodes: Option<u8>,
+    brokers: usize,
+) -> Result<usize, String> {
+    let (origin, fewest) = (&launch.origin, CONTROLLERS + BROKERS_MIN);
+    match nodes.map_or_else(|| launch.nearest_size(fewest.max(CONTROLLERS + brokers)), usize::from) {
+        _ if !launch.has(Feature::DedicatedControllers) => {
+            Err(format!("add \"dedicated-controllers\" to the capabilities in {origin} (specs/launch.md)"))
         }
-        size if size < fewest => {
-            format!("found {size} nodes, expected at least {fewest}; change --nodes, or `nodes` in {origin}")
-        }
-        size => return Ok(Some(size)),
-    };
-    Err(Fault::Broken(format!("--dedicated-controllers: {why}")))
+        size if size < fewest => Err(format!(
+            "found {size} nodes, expected at least {fewest}; change --nodes, or `nodes` in {origin}"
+        )),
+        size => Ok(size),
+    }
 }
 
 #[cfg(test)]

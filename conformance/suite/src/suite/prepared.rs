@@ -99,6 +99,10 @@ impl Builder for Prepared {
         self.builder.fuzz(core, seed)
     }
 
+    fn check_dedicated_controllers(&self, nodes: Option<u8>) -> Result<(), String> {
+        self.builder.check_dedicated_controllers(nodes)
+    }
+
     fn workload(
         &mut self,
         about: ScenarioKind,

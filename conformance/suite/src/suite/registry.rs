@@ -179,6 +179,15 @@ impl Target {
         Self { workload: Some(run), ..self }
     }
 
+    /// See [`Builder::check_dedicated_controllers`]. A function that runs its workloads checks that itself.
+    ///
+    /// # Errors
+    /// What the user has to change.
+    #[doc(hidden)]
+    pub fn check_dedicated_controllers(&self, nodes: Option<u8>) -> Result<(), String> {
+        if self.workload.is_some() { Ok(()) } else { self.builder()?.check_dedicated_controllers(nodes) }
+    }
+
     /// How many systems to run at once, given [`Options::threads`](super::Options::threads). For a target [of
     /// processes](Self::of_processes) that is 1 until [`find_at_once`](Self::find_at_once) has been called.
     pub fn threads(&self, threads: usize) -> usize {

@@ -208,6 +208,15 @@ pub trait Builder {
         Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
     }
 
+    /// Says before a run whether its workload can have dedicated controllers.
+    ///
+    /// # Errors
+    /// What the user has to change.
+    #[doc(hidden)]
+    fn check_dedicated_controllers(&self, _nodes: Option<u8>) -> Result<(), String> {
+        Err("the suite does not start Kafka nodes for this target; remove the flag".to_owned())
+    }
+
     /// Runs concurrent clients on this kind of system while faults are injected, and checks their history.
     ///
     /// # Errors
