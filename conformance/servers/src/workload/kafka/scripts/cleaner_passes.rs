@@ -2,8 +2,9 @@
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_core::batch::{BatchBuilder, BatchHeader, Codec};
+use tokio::time::Instant;
 
-use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
+use super::cleanup::{COMPACT, HOUR};
 use super::records::compressed;
 use super::script::{HOUR_MS, LONG_MS, Script};
 use super::topics::SET;
@@ -11,7 +12,7 @@ use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
 
 /// The attribute that makes a batch's base timestamp its delete horizon (KIP-534).
 const DELETE_HORIZON: i16 = 0x40;
@@ -73,12 +74,12 @@ pub(super) async fn expired_markers(s: &mut Script) -> Step {
     s.roll().await?;
     for stage in [Stage::Rejoined, Stage::Restarted] {
         s.await_stage(stage).await?;
+        let began = Instant::now();
         eventually!(
             s,
             "the first batch after expired markers",
             {
-                s.roll().await?;
-                sleep_ms(INTERVAL_MS).await;
+                s.roll_again(began).await?;
                 header_at(s, 1).await?.map(|it| it.base_offset)
             },
             Some(last)

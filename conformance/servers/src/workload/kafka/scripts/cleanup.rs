@@ -1,10 +1,13 @@
 //! Scripts about retention, compaction and the expiry of producers. Old timestamps take the place of long waits.
 
+use std::time::Duration;
+
 use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
 use highwater_conformance_history::operation::Node;
 use highwater_core::batch::BatchBuilder;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{CreateTopicsRequest, ProduceRequest};
+use tokio::time::{Instant, sleep};
 
 use super::records::{FILLER, batch_from, batch_of};
 use super::script::{HOUR_MS, LONG_MS, Script, needs};
@@ -22,6 +25,10 @@ pub(super) const HOUR: &str = "3600000";
 
 /// Longer than the intervals of retention and of the cleaner.
 pub(super) const INTERVAL_MS: u64 = 600;
+
+/// When a wait for the cleaner begins to slow down, and the most that it adds to a pause.
+const BACKOFF_AFTER: Duration = Duration::from_secs(10);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 impl Script {
     pub(super) async fn create_segmented(&mut self, config: &[(&str, &str)]) -> Step {
@@ -84,6 +91,15 @@ impl Script {
         Ok(())
     }
 
+    /// Gives the cleaner another segment, and time for it. A wait that lasts slows down: the load of its segments would
+    /// otherwise excuse a cleaner that never runs.
+    pub(super) async fn roll_again(&mut self, waits_since: Instant) -> Step {
+        self.roll().await?;
+        let backoff = (waits_since.elapsed().saturating_sub(BACKOFF_AFTER) / 2).min(BACKOFF_MAX);
+        sleep(Duration::from_millis(INTERVAL_MS) + backoff).await;
+        Ok(())
+    }
+
     /// Waits until the log starts at this offset, where it must stay.
     pub(super) async fn await_start(&mut self, step: &str, offset: i64) -> Step {
         eventually!(self, step, self.offset(EARLIEST).await?.min(offset), offset);
@@ -93,12 +109,12 @@ impl Script {
 
     /// Keeps the cleaner busy until only these keys are left. `read_committed` consumers must get `committed` then.
     pub(super) async fn await_compaction(&mut self, left: &str, committed: &str) -> Step {
+        let began = Instant::now();
         eventually!(
             self,
             "the keys after compaction",
             {
-                self.roll().await?;
-                sleep_ms(INTERVAL_MS).await;
+                self.roll_again(began).await?;
                 self.keys(false).await?
             },
             left.to_owned()

@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use fastrand::Rng;
 use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_wire::messages::{FetchRequest, ProduceRequest};
+use tokio::time::Instant;
 
-use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
+use super::cleanup::{COMPACT, HOUR};
 use super::records::{FILLER, batch_from, compressed, decode};
 use super::script::{HOUR_MS, LONG_MS, Script};
 use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
-use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{Stage, Step, eventually, same};
 
 const BATCHES_PER_STAGE: usize = 24;
 const KEYS: u8 = 24;
@@ -176,12 +177,12 @@ async fn compact(s: &mut Script, config: &[(&str, &str)], keeps_tombstones: bool
         for writer in &mut writers {
             committed.extend(writer.end(rng.bool()).await?);
         }
+        let began = Instant::now();
         eventually!(
             s,
             "an obsolete record",
             {
-                s.roll().await?;
-                sleep_ms(INTERVAL_MS).await;
+                s.roll_again(began).await?;
                 obsolete(s, &committed, keeps_tombstones).await?
             },
             None
