@@ -9,7 +9,7 @@ use highwater_wire::messages::describe_quorum::response::PartitionData as Quorum
 use tokio::time::{Instant, sleep};
 
 use super::client::{Client, TIMEOUT};
-use super::producers::{Batch, produce};
+use super::producers::write_to_leader;
 use super::topics::Partition;
 use super::view::PartitionView;
 use super::{Kafka, voters};
@@ -32,7 +32,10 @@ pub(super) async fn health(mut client: Client) -> Result<(), String> {
     loop {
         let quorum = match voters::describe(&mut client, TIMEOUT).await {
             Ok((quorum, _)) => quorum,
-            Err(failure) if failure.is_unsupported() => return Ok(()),
+            Err(failure) if failure.is_unsupported() => {
+                client.leave_out("the health of standby controllers", &failure);
+                return Ok(());
+            }
             Err(failure) => return Err(format!("DescribeQuorum: {failure}")),
         };
         let (began, first) = first.get_or_insert_with(|| (Instant::now(), quorum.clone()));
@@ -82,12 +85,7 @@ pub(super) async fn lose_all(
             if has_changed(kafka, partition, state) {
                 return Ok(false);
             }
-            let (node, epoch) = partition.known_leader(&client).map_err(|failure| failure.to_string())?;
-            let batch = Batch::draw(&mut client, partition, epoch);
-            produce(&mut client, node, batch)
-                .await
-                .map(|()| true)
-                .map_err(|failure| format!("Produce at n{node}: {failure}"))
+            write_to_leader(&mut client, partition, 1).await.map(|_| true)
         };
         has_written |= nemesis
             .require(GOES_ON, &format!("a write to {partition} without the controllers"), write)

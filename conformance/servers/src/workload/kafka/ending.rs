@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::client::{Client, Failure, TIMEOUT, at_any_node};
 use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset, range};
-use super::producers::{Batch, produce};
+use super::producers::write_to_leader;
 use super::read_committed::await_stable;
 use super::readers::{FROM_FOLLOWERS, Position, fetch, wait_at_end};
 use super::sessions::Reader;
@@ -174,11 +174,7 @@ impl Ending<'_, '_> {
         });
         for partition in self.kafka.partitions.iter().rev() {
             let client = &mut self.client;
-            let write = async || {
-                let (node, epoch) = partition.leader(client).ok_or("it has no leader")?;
-                let batch = Batch::draw(client, partition, epoch);
-                produce(client, node, batch).await.map_err(|failure| format!("Produce at n{node}: {failure}"))
-            };
+            let write = async || write_to_leader(client, partition, 1).await.map(drop);
             self.nemesis.until(&format!("a write to {partition}"), write).await?;
         }
         let Some((node, fetch)) = waiting else { return Ok(()) };

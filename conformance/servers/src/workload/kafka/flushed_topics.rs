@@ -5,12 +5,11 @@ use std::path::Path;
 use highwater_conformance_history::kafka::Op;
 use highwater_wire::ErrorCode;
 
+use super::admin;
 use super::client::{Client, Failure, at_any_node};
 use super::ending::read_all;
 use super::lookups::range;
-use super::producers::{Batch, produce};
 use super::topics::{NewTopic, Partition, Policy, create_topic};
-use super::{admin, batches};
 use crate::workload::disk::is_log;
 use crate::workload::{Nemesis, Requirement, Stop};
 
@@ -35,17 +34,6 @@ pub(super) async fn create(
     let topic = NewTopic { name, incarnation: 0, partitions: 1, replicas, config };
     let id = at_any_node(client, async |client, node| create_topic(client, node, &topic).await).await?;
     Ok(Partition::new(&topic.name, 0, id, 0, Policy::Nothing))
-}
-
-/// Writes the records of so many drawn batches as one, and returns their number.
-pub(super) async fn write(client: &mut Client, partition: &Partition, draws: usize) -> Result<i64, String> {
-    let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
-    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
-    let count = records.len() as i64;
-    produce(client, node, Batch::new(partition, records, epoch))
-        .await
-        .map(|()| count)
-        .map_err(|failure| failure.to_string())
 }
 
 pub(super) async fn require_records(

@@ -7,7 +7,8 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::time::Instant;
 
 use super::client::{Client, TIMEOUT};
-use super::flushed_topics::{LARGE_BATCH, TOPIC, create, delete, is_own_log, require_records, write};
+use super::flushed_topics::{LARGE_BATCH, TOPIC, create, delete, is_own_log, require_records};
+use super::producers::write_to_leader;
 use super::{Kafka, admin};
 use crate::workload::disk::{Held, during_stall};
 use crate::workload::recorder::lock;
@@ -83,13 +84,15 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     let (what, controller) = (format!("a write to {partition}"), || lock(&kafka.shared.view).controller());
     let mut acknowledged = 0;
     for _ in 0..BATCHES {
-        acknowledged += nemesis.until(&what, async || write(&mut client, &partition, 1).await).await?;
+        acknowledged +=
+            nemesis.until(&what, async || write_to_leader(&mut client, &partition, 1).await).await?;
     }
     kafka.await_health(nemesis).await?;
     let disks = Vec::from_iter(nemesis.all().into_iter().filter_map(|node| nemesis.disk(node).ok()));
     let write_stalled = async || {
-        let written =
-            async { write(&mut client, &partition, LARGE_BATCH).await.map(|count| acknowledged += count) };
+        let written = async {
+            write_to_leader(&mut client, &partition, LARGE_BATCH).await.map(|count| acknowledged += count)
+        };
         during_stall(disks.clone(), Held::Logs, written).await
     };
     // If that write has not waited for its flush, the disks stall until the power is lost.
@@ -105,7 +108,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     let disks = Vec::from_iter(nemesis.all().into_iter().filter_map(|node| nemesis.failing_disk(node).ok()));
     if early.is_none() && !disks.is_empty() {
         let written = async {
-            acknowledged += write(&mut client, &partition, LARGE_BATCH).await?;
+            acknowledged += write_to_leader(&mut client, &partition, LARGE_BATCH).await?;
             Ok::<_, String>(())
         };
         let error = kafka.shared.context.disk_errors()[0];

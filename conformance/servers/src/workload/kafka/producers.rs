@@ -193,6 +193,19 @@ pub(super) async fn produce(client: &mut Client, node: Node, batch: Batch) -> Re
     send(client, node, &[batch], ALL, 2000).await?.result().await
 }
 
+/// Writes the records of so many drawn batches as one, at the leader with `acks=all`. Returns their number.
+pub(super) async fn write_to_leader(
+    client: &mut Client,
+    partition: &Partition,
+    draws: usize,
+) -> Result<i64, String> {
+    let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
+    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
+    let count = records.len() as i64;
+    let written = produce(client, node, Batch::new(partition, records, epoch)).await;
+    written.map(|()| count).map_err(|failure| format!("Produce at n{node}: {failure}"))
+}
+
 /// Writes to all partitions that one node says it leads, in one request, with any `acks`.
 pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Partition]>) {
     let mut was_replicating = false;

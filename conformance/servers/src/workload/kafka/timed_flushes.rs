@@ -10,7 +10,8 @@ use tokio::time::sleep;
 
 use super::Kafka;
 use super::client::Client;
-use super::flushed_topics::{LARGE_BATCH, create, is_own_log, require_records, write};
+use super::flushed_topics::{LARGE_BATCH, create, is_own_log, require_records};
+use super::producers::write_to_leader;
 use super::scripts::NO_ROLL_BY_AGE;
 use super::settings::TASK_DELAY;
 use super::topics::Partition;
@@ -56,7 +57,8 @@ pub(super) async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result
         Err(failure) => return Ok(Err(format!("a topic with flush.ms: {failure}").into())),
     };
     let what = format!("a write to {partition}");
-    let mut acknowledged = nemesis.until(&what, async || write(&mut client, &partition, 1).await).await?;
+    let mut acknowledged =
+        nemesis.until(&what, async || write_to_leader(&mut client, &partition, 1).await).await?;
     for _ in 0..POWER_LOSSES {
         nemesis.sleep(CREATING).await?;
         if let Some(completed) = await_flushes(&mut client, nemesis, &partition, &mut acknowledged).await? {
@@ -101,7 +103,7 @@ async fn await_flushes(
             // The write may wait for its flush.
             drop(stalls);
         };
-        *acknowledged += tokio::join!(write(client, partition, LARGE_BATCH), watch).0?;
+        *acknowledged += tokio::join!(write_to_leader(client, partition, LARGE_BATCH), watch).0?;
         unflushed.first().map_or(Ok(Ok(())), |node| Err(format!("n{node} has not flushed")))
     };
     Ok(nemesis.try_within(all[0], LIMIT, have_flushed).await?.unwrap_or_else(|too_slow| Some(Err(too_slow))))

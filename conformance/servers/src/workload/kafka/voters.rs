@@ -129,7 +129,7 @@ async fn upgrade(client: &mut Client) -> Result<(PartitionData, Vec<Voter>), Fai
         return Ok((quorum, voters));
     }
     if quorum.current_voters.iter().any(|voter| client.node_of(voter.replica_id).is_none()) {
-        return Err(Failure::Unsupported("voters among the nodes"));
+        return Err(Failure::Unsupported("quorum whose voters are all nodes of this cluster"));
     }
     check(
         client.ask(node, update_feature("kraft.version", 1, UPGRADE), i16::MAX, TIMEOUT).await?.error_code,

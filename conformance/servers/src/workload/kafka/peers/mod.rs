@@ -310,7 +310,8 @@ impl Cluster {
         for voter in &quorum.current_voters {
             let node = client.node_of(voter.replica_id);
             let node = node.filter(|node| client.shared.context.controllers.contains_key(node));
-            let node = node.ok_or(Failure::Unsupported("voters among the nodes"))?;
+            let node =
+                node.ok_or(Failure::Unsupported("quorum whose voters are all nodes of this cluster"))?;
             let replica = Replica { id: voter.replica_id, directory: voter.replica_directory_id };
             match replica.id == quorum.leader_id {
                 true => leader = Some((node, replica)),
