@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::end_offsets::{self, EndOffset};
 use super::index::{All, Index, PartitionOperations, Seen, TopicOperations, ok};
 use super::transaction::Transaction;
-use super::{Fetch, LATEST, Metadata, Produce, Record, Topic};
+use super::{DeleteRecords, Fetch, LATEST, Metadata, Produce, Record, Topic};
 use crate::faults::Faults;
 use crate::operation::Time;
 
@@ -127,6 +127,13 @@ impl<'a> Entry<'a> {
     /// An operation that shows it.
     pub(super) fn witness(&self) -> Option<usize> {
         self.acknowledged.map(|one| one.at).or(self.read.map(|one| one.at))
+    }
+}
+
+impl DeleteRecords {
+    /// The highest offset that it may have deleted up to.
+    pub(super) fn highest_end(&self) -> i64 {
+        if self.offset == LATEST { self.low_watermark.unwrap_or(i64::MAX) } else { self.offset }
     }
 }
 
@@ -297,12 +304,7 @@ impl<'a> Log<'a> {
     fn add_deletions(&mut self) {
         let mut highest = 0;
         for one in self.operations.deletions.iter().filter(|one| !one.is_failed()) {
-            let offset = if one.op.offset == LATEST {
-                one.op.low_watermark.unwrap_or(i64::MAX)
-            } else {
-                one.op.offset
-            };
-            highest = offset.max(highest);
+            highest = one.op.highest_end().max(highest);
             self.deleted.push((one.start, highest));
         }
     }

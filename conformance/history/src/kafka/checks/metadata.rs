@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::anomaly::{Checked, ensure};
 use crate::kafka::index::{Index, Seen, TopicOperations, ok};
 use crate::kafka::log::Log;
-use crate::kafka::{ListTopics, Metadata, Topic};
-use crate::operation::{NEVER, Node};
+use crate::kafka::{ListTopics, Metadata, Op, Topic};
+use crate::operation::{NEVER, Node, Operation};
 
 pub(super) fn epoch_has_one_leader(log: &Log<'_>) -> Checked {
     for view in ok(&log.operations.metadata) {
@@ -54,16 +54,29 @@ pub(super) fn epochs_never_decrease(log: &Log<'_>) -> Checked {
 /// The creation that started last among those of the listed topics. Nodes apply changes in one order, so the listing's node has
 /// applied every change that was acknowledged before that.
 fn newest_creation<'a>(index: &Index<'a>, listing: Seen<'a, ListTopics>) -> Option<Seen<'a, Topic>> {
-    let creations =
-        listing.op.topics.keys().filter_map(|topic| index.topics.get(topic.as_str())?.creations.first());
-    creations.max_by_key(|creation| creation.start).copied()
+    creations(index, listing).max_by_key(|creation| creation.start)
+}
+
+fn creations<'a>(index: &Index<'a>, listing: Seen<'a, ListTopics>) -> impl Iterator<Item = Seen<'a, Topic>> {
+    listing.op.topics.keys().filter_map(|topic| index.topics.get(topic.as_str())?.creations.first().copied())
+}
+
+/// Like [`newest_creation`], for the moment at which the node collected the names, and with the listing that shows it. Kafka
+/// describes the topics only afterwards, so a name that was used before may be listed for its earlier topic's sake.
+fn newest_named<'a>(
+    index: &Index<'a>,
+    listing: Seen<'a, ListTopics>,
+) -> Option<(Seen<'a, Topic>, Seen<'a, ListTopics>)> {
+    let of_new_names = creations(index, listing).filter(|one| !one.op.topic.contains('#'));
+    let earlier = last_listing(index, &listing).and_then(|last| Some((newest_creation(index, last)?, last)));
+    earlier.into_iter().chain(of_new_names.map(|one| (one, listing))).max_by_key(|(one, _)| one.start)
 }
 
 pub(super) fn topic_changes_stay(index: &Index<'_>) -> Checked {
     for listing in ok(&index.listings) {
         let Some(newest) = newest_creation(index, listing) else { continue };
         let is_applied = |change: &Seen<'_, Topic>| change.ended() < newest.start;
-        let (node, later) = (listing.place(), &newest.op.topic);
+        let (node, later, named) = (listing.place(), &newest.op.topic, newest_named(index, listing));
         for (name, topic) in &index.topics {
             let count = listing.op.topics.get(*name).copied();
             if let Some(deletion) = ok(&topic.deletions).find(is_applied) {
@@ -78,13 +91,15 @@ pub(super) fn topic_changes_stay(index: &Index<'_>) -> Checked {
             if topic.deletions.iter().any(|deletion| deletion.start <= listing.ended()) {
                 continue;
             }
-            for change in ok(&topic.creations).chain(ok(&topic.extensions)).filter(is_applied) {
-                let wanted = change.op.partitions.unwrap_or(0);
+            let Some((newest, shown)) = count.map(|_| (newest, listing)).or(named) else { continue };
+            let changes = ok(&topic.creations).chain(ok(&topic.extensions));
+            for change in changes.filter(|change| change.ended() < newest.start) {
+                let (wanted, later) = (change.op.partitions.unwrap_or(0), &newest.op.topic);
                 ensure!(
                     count >= Some(wanted),
-                    [change, newest, listing],
+                    [change, newest, Some(shown).filter(|one| one.at != listing.at), listing],
                     "that an acknowledged topic or partition is never lost",
-                    "{node} lists {later}, but {} of the {wanted} partitions of {name} that were created before it",
+                    "{node} knows {later}, but lists {} of the {wanted} partitions of {name} that were created before it",
                     count.unwrap_or(0)
                 );
             }
@@ -116,7 +131,7 @@ fn inherited_settings(index: &Index<'_>, excuses_kafka: bool) -> Checked {
     for (name, topic) in &index.topics {
         let Some(earlier) = predecessor(index, name) else { continue };
         for description in ok(&topic.descriptions) {
-            let listing = last_listing(index, description).filter(|one| one.op.topics.contains_key(*name));
+            let listing = last_listing(index, &description).filter(|one| one.op.topics.contains_key(*name));
             for (key, value) in description.op.config.iter().filter(|_| listing.is_some()) {
                 let source = earlier
                     .creations
@@ -155,19 +170,18 @@ fn inherited_settings(index: &Index<'_>, excuses_kafka: bool) -> Checked {
     Ok(())
 }
 
-/// What the node last listed before a description, unless it has restarted since.
-fn last_listing<'a>(index: &Index<'a>, description: Seen<'_, Topic>) -> Option<Seen<'a, ListTopics>> {
-    let earlier = &index.listings[..index.listings.partition_point(|one| one.start < description.start)];
-    let last = earlier
-        .iter()
-        .rfind(|one| one.is_ok() && one.node == description.node && one.ended() < description.start);
-    last.filter(|one| !index.faults.may_restart(one.node, one.start, description.ended())).copied()
+/// What the node last listed before a request, unless it has restarted since.
+fn last_listing<'a>(index: &Index<'a>, request: &Operation<Op>) -> Option<Seen<'a, ListTopics>> {
+    let earlier = &index.listings[..index.listings.partition_point(|one| one.start < request.start)];
+    let last =
+        earlier.iter().rfind(|one| one.is_ok() && one.node == request.node && one.ended() < request.start);
+    last.filter(|one| !index.faults.may_restart(one.node, one.start, request.ended())).copied()
 }
 
 pub(super) fn settings_stay(index: &Index<'_>) -> Checked {
     for (name, topic) in &index.topics {
         for description in ok(&topic.descriptions) {
-            let Some(listing) = last_listing(index, description) else { continue };
+            let Some(listing) = last_listing(index, &description) else { continue };
             let Some(newest) = newest_creation(index, listing) else { continue };
             for (key, value) in &description.op.config {
                 let changes = || {

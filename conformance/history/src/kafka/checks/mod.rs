@@ -39,6 +39,7 @@ const OF_PARTITIONS: Table<fn(&Log<'_>) -> Checked> = table![
     "isr/produce/5" => producers::sequences_have_no_gaps,
     "isr/produce/2" => producers::acknowledgements_need_enough_replicas,
     "isr/read/1" => records::reads_are_below_the_high_watermark,
+    "transactions/read/2" => records::committed_reads_are_below_the_stable_offset,
     "clients/offsets/4" => offsets::only_deleted_records_are_gone,
     "clients/offsets/1" => offsets::end_offset_never_decreases,
     "clients/offsets/4" => offsets::committed_offsets_are_in_range,
@@ -118,20 +119,20 @@ pub(crate) fn all() -> impl Iterator<Item = Check> {
 }
 
 pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
-    let all = run_tables(operations);
-    let doubted = (!all.anomalies.is_empty()).then(|| stale_retries::as_unknown(operations));
-    let Some(mut rest) = doubted.flatten().map(|operations| run_tables(&operations)) else { return all };
-    let is_explained = |one: &Anomaly| rest.anomalies.iter().all(|other| other.clause != one.clause);
-    let explained = all.anomalies.into_iter().find(is_explained).map(|one| {
-        let found = format!("{}; it was a retry, and another leader had deleted that offset", one.found);
-        Anomaly { found, ..one }
-    });
-    rest.warnings.extend(explained);
-    rest
+    let index = Index::of(operations);
+    let findings = run_tables(operations, &index);
+    let (stale, warnings) =
+        if findings.anomalies.is_empty() { Default::default() } else { stale_retries::find(&index) };
+    if stale.is_empty() {
+        return findings;
+    }
+    let operations = stale_retries::as_unknown(operations, &stale);
+    let mut findings = run_tables(&operations, &Index::of(&operations));
+    findings.warnings.extend(warnings);
+    findings
 }
 
-fn run_tables(operations: &[Operation<Op>]) -> Findings {
-    let index = Index::of(operations);
+fn run_tables(operations: &[Operation<Op>], index: &Index<'_>) -> Findings {
     let (mut found, mut unverified) = (Vec::new(), Vec::new());
     let mut add = |check: &Check, checked: Checked, context: &dyn Fn() -> Vec<usize>| {
         if let Err(anomaly) = checked {
@@ -144,13 +145,13 @@ fn run_tables(operations: &[Operation<Op>]) -> Findings {
         }
     };
     let mut as_in_kafka =
-        vec![("clients/metadata/3", metadata::settings_go_with_their_topic_on_all_nodes(&index))];
+        vec![("clients/metadata/3", metadata::settings_go_with_their_topic_on_all_nodes(index))];
     let mut logs = BTreeMap::new();
     for (name, of_partition) in &index.partitions {
-        let log = Log::new(&index, *name, of_partition);
+        let log = Log::new(index, *name, of_partition);
         OF_PARTITIONS
             .iter()
-            .for_each(|(check, function)| add(check, function(&log), &|| context(&index, &log)));
+            .for_each(|(check, function)| add(check, function(&log), &|| context(index, &log)));
         as_in_kafka.push(("clients/offsets/2", offsets::lookups_find_the_first_record_on_all_nodes(&log)));
         let unread = log.unread();
         if unread > 0 {
@@ -158,7 +159,7 @@ fn run_tables(operations: &[Operation<Op>]) -> Findings {
         }
         logs.extend((!index.transactions.all.is_empty()).then_some((*name, log)));
     }
-    let observed = Observed::new(&index, logs);
+    let observed = Observed::new(index, logs);
     for (check, function) in OF_EACH_TRANSACTION {
         let (mut first, mut explained) = (Ok(()), Ok(()));
         for one in index.transactions.all.iter().filter(|one| one.late_end.is_none()) {
@@ -183,11 +184,11 @@ fn run_tables(operations: &[Operation<Op>]) -> Findings {
         for (check, function) in
             if heartbeat.is_some() { OF_CONSUMER_GROUPS } else { OF_CLASSIC_GROUPS }.iter().chain(OF_GROUPS)
         {
-            add(check, function(&index, group), &|| heartbeat.iter().map(|one| one.at).collect());
+            add(check, function(index, group), &|| heartbeat.iter().map(|one| one.at).collect());
         }
         as_in_kafka.extend(commits::no_join_hides_a_commit(&observed, group));
     }
-    OF_CLUSTERS.iter().for_each(|(check, function)| add(check, function(&index), &Vec::new));
+    OF_CLUSTERS.iter().for_each(|(check, function)| add(check, function(index), &Vec::new));
     if !operations.iter().any(|operation| operation.is_ok() && operation.op.as_fault().is_none()) {
         unverified.push("no operation succeeded".to_owned());
     }

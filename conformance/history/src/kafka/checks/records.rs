@@ -3,10 +3,10 @@
 use rustc_hash::FxHashMap;
 
 use crate::anomaly::{Checked, ensure};
-use crate::kafka::Fetch;
 use crate::kafka::index::{Seen, ok};
 use crate::kafka::log::{Entry, Log, content};
 use crate::kafka::transaction::Transaction;
+use crate::kafka::{Fetch, Op};
 use crate::operation::Time;
 
 pub(super) fn acknowledged_records_keep_their_offsets(log: &Log<'_>) -> Checked {
@@ -158,28 +158,39 @@ pub(super) fn fetches_are_in_order(log: &Log<'_>) -> Checked {
     Ok(())
 }
 
-/// Kafka takes a response's high watermark before its records, so only a later response shows that a record was above it.
 pub(super) fn reads_are_below_the_high_watermark(log: &Log<'_>) -> Checked {
+    reads_are_below(log, "high watermark", |fetch| fetch.op.high_watermark)
+}
+
+pub(super) fn committed_reads_are_below_the_stable_offset(log: &Log<'_>) -> Checked {
+    reads_are_below(log, "last stable offset", |fetch| match &fetch.line.op {
+        Op::FetchCommitted(op) => op.last_stable_offset,
+        _ => None,
+    })
+}
+
+/// Kafka takes a response's offsets before its records, so only a later response shows that a record was above the limit.
+fn reads_are_below(log: &Log<'_>, name: &str, limit_of: fn(Seen<'_, Fetch>) -> Option<i64>) -> Checked {
     let mut ahead: FxHashMap<_, (Seen<'_, Fetch>, i64)> = FxHashMap::default();
     for fetch in log.fetches() {
-        let (Some(epoch), Some(high_watermark)) = (fetch.op.leader_epoch, fetch.op.high_watermark) else {
+        let (Some(epoch), Some(limit)) = (fetch.op.leader_epoch, limit_of(fetch)) else {
             continue;
         };
         if let Some(&(earlier, offset)) =
             ahead.get(&(fetch.node, epoch)).filter(|(earlier, _)| earlier.ended() < fetch.start)
         {
             ensure!(
-                offset < high_watermark || log.faults.may_restart(fetch.node, earlier.start, fetch.ended()),
+                offset < limit || log.faults.may_restart(fetch.node, earlier.start, fetch.ended()),
                 [earlier, fetch] at offset,
-                "only records below the high watermark",
-                "{} returned offset {offset} of {log}, and afterwards had a high watermark of {high_watermark}",
+                "only records below the {name}",
+                "{} returned offset {offset} of {log}, and afterwards had a {name} of {limit}",
                 fetch.place()
             );
         }
         // A follower's high watermark may fall to that of a new leader, but not once it is past the start of that leader's epoch.
         let is_leader = log.leaders.get(&epoch).is_some_and(|view| view.op.leader == fetch.node);
         let last = fetch.op.records.last().filter(|last| is_leader || last.leader_epoch == Some(epoch));
-        if let Some(offset) = last.and_then(|last| last.offset).filter(|offset| *offset >= high_watermark) {
+        if let Some(offset) = last.and_then(|last| last.offset).filter(|offset| *offset >= limit) {
             ahead.insert((fetch.node, epoch), (fetch, offset));
         }
     }

@@ -188,6 +188,11 @@ fn anomalies() -> Vec<(&'static str, String)> {
         ),
         ("producer_ids_are_unique", "1 n1 ok init-producer-id producer_id=7; 2 n2 ok init-producer-id producer_id=7"),
         ("topic_changes_stay", "1 n1 ok create-topic partitions=1; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'u':1}"),
+        (
+            "topic_changes_stay",
+            "1 n1 ok create-topic partitions=1; 2 n1 ok create-topic topic=u#2; 3 n2 ok list-topics topics={'u#2':1}; 4 n2 ok list-topics topics={'u#2':1}",
+        ),
+        ("topic_changes_stay", "1 n1 ok create-topic partitions=2; 2 n1 ok create-topic topic=u#2; 3 n2 ok list-topics topics={'t':1,'u#2':1}"),
         ("topic_changes_stay", "1 n1 ok create-topic; 2 n1 ok delete-topic; 3 n1 ok create-topic topic=u; 4 n2 ok list-topics topics={'t':1,'u':1}"),
         (
             "settings_stay",
@@ -304,6 +309,7 @@ fn what_kafka_permits_is_no_anomaly() {
         ),
         ("a sequence wraps", "1 n1 ok produce [a] producer={'id':7,'epoch':0,'sequence':2147483647} offset=0; 2 n1 ok produce [c] SECOND offset=2"),
         ("a leader has not heard of a setting", "LEADS; 0 n1 ok create-topic; 0 n2 ok alter-configs config={'min.insync.replicas':'2'}; 2 n2 kill; 2 n3 kill; 3 n1 ok produce [a] offset=0"),
+        ("names are collected before their topics", "1 n1 ok create-topic partitions=1; 2 n1 ok create-topic topic=u#2; 3 n2 ok list-topics topics={'u#2':1}"),
         ("a node lags", "1 n1 ok create-topic; 2 n1 ok create-topic topic=u; 3 n2 ok list-topics topics={'t':1}"),
     ] {
         assert_eq!(history(&expanded(text)).check().anomalies, [], "{why}");
@@ -347,6 +353,28 @@ fn retry_is_excused_only_at_an_offset_that_another_leader_has_deleted() {
     ] {
         assert_eq!(clauses(deletion), [Some("isr/safety/3"), None], "{deletion}");
     }
+}
+
+#[test]
+fn retry_is_excused_at_a_deleted_marker_but_not_for_a_record_that_stays() {
+    let clauses = |read: &str| {
+        let text = format!(
+            "1 n1 unknown produce [a b] FIRST; 2 n2 unknown produce [c]; 3 n2 ok fetch {read}; 4 n2 ok delete-records offset=1; 6 n1 ok produce [a b] FIRST offset=0"
+        );
+        let findings = history(&expanded(&text)).check();
+        [findings.anomalies, findings.warnings].map(|all| all.first().map(|one| one.clause))
+    };
+    assert_eq!(clauses("offset=0 next_offset=1"), [None, Some("isr/safety/3")]);
+    assert_eq!(clauses("[c@1] offset=1"), [Some("isr/safety/3"), None]);
+}
+
+#[test]
+fn retry_at_a_deleted_offset_is_not_excused_for_another_anomaly() {
+    let text = "1 n1 unknown produce [a] FIRST; 2 n2 unknown delete-records offset=-1; 3 n1 ok produce [a] FIRST offset=5
+        4 n1 ok list-offsets timestamp=-1 offset=2";
+    let findings = history(&expanded(text)).check();
+    assert_eq!(findings.anomalies[0].clause, "clients/offsets/1");
+    assert_eq!(findings.warnings, []);
 }
 
 #[test]

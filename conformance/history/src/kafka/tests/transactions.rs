@@ -6,6 +6,10 @@ use crate::History;
 pub(super) const NAMES: &[(&str, &str)] = &[
     ("WROTE", "1 n1 ok begin-txn OLD; 2 n1 ok txn-produce [a b] offset=0"),
     ("INPUT", "0 n1 ok produce [a b c] offset=0; 1 n1 ok txn-offset-commit offset=1 consumed=[0]"),
+    (
+        "STALE",
+        "1 n1 unknown produce [a]; 2 n1 ok fetch-committed [a@0/3] offset=0 leader_epoch=3 last_stable_offset=0",
+    ),
     ("OLD", "producer_id=7 producer_epoch=0"),
     ("NEW", "producer_id=7 producer_epoch=1"),
 ];
@@ -36,6 +40,7 @@ pub(super) const ANOMALIES: &[(&str, &str)] = &[
     ("stable_offset_stops_at_open_transactions", "WROTE; 3 n1 ok fetch-committed offset=0 last_stable_offset=2; 4 n1 ok commit-txn"),
     ("pending_offsets_are_awaited", "1 n1 ok txn-offset-commit offset=5; 2 n1 ok offset-fetch; 3 n1 ok commit-txn"),
     ("pending_offsets_are_awaited", "WROTE; 3 n1 ok txn-offset-commit offset=5; 4 n1 unknown commit-txn; 5 n1 ok fetch-committed [a@0] offset=0; 6 n1 ok offset-fetch"),
+    ("committed_reads_are_below_the_stable_offset", "STALE; 3 n1 ok fetch-committed offset=0 leader_epoch=3 last_stable_offset=0"),
     ("stable_offset_advances", "WROTE; 3-8 n1 ok await-stable-offset offset=2 last_stable_offset=0"),
     ("new_producer_gets_a_new_epoch", "1 n1 ok init-transactions NEW; 2 n2 ok init-transactions NEW"),
     ("new_producer_gets_a_new_epoch", "WROTE; 3 n2 ok init-transactions OLD"),
@@ -51,6 +56,8 @@ const PERMITTED: &[(&str, &str)] = &[
     ("a commit in doubt takes effect", "WROTE; 3 n1 unknown commit-txn; 4 n1 failed commit-txn; 5 n1 ok fetch-committed [a@0 b@1] offset=0"),
     ("a commit in doubt does not", "WROTE; 3 n1 unknown commit-txn; 4 n1 ok fetch-committed offset=0 next_offset=3"),
     ("markers follow the response", "WROTE; 3 n1 ok commit-txn; 4 n1 ok list-offsets-committed timestamp=-1 offset=0"),
+    ("a stale last stable offset", "STALE; 3 n1 ok fetch-committed offset=1 leader_epoch=3 last_stable_offset=1"),
+    ("a restart lowers it", "STALE; 3 n1 kill; 4 n1 start; 5 n1 ok fetch-committed offset=0 leader_epoch=3 last_stable_offset=0"),
     ("a timeout", "WROTE; 3 n1 ok list-offsets-committed timestamp=-1 offset=3; 4 n1 unknown commit-txn"),
     ("an open transaction is deleted", "WROTE; 3 n1 ok delete-records offset=1; 4 n1 ok list-offsets-committed timestamp=-1 offset=1; 5 n1 ok commit-txn"),
     ("compaction within a transaction", "COMPACTED; 1 n1 ok txn-produce [k=a k=b] offset=0; 2 n1 ok commit-txn; 3 n1 ok fetch-committed [k=b@1] offset=0"),
