@@ -114,6 +114,7 @@ fields! {
     LastEpoch "last-epoch" Number,
     Offset "offset" Number,
     HighWatermark "high-watermark" Number,
+    LogStartOffset "log-start-offset" Number,
     Records "records" Flag,
     Diverging "diverging" Flag,
     PreVote "pre-vote" Flag,

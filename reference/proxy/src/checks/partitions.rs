@@ -79,6 +79,9 @@ impl Leaders {
                 if std::mem::replace(&mut fetched.served_epoch, epoch) != epoch {
                     fetched.high_watermark = None;
                 }
+                // Kafka moves a high watermark at the log start offset back to the base of that batch.
+                let start = part.number(Field::LogStartOffset);
+                fetched.high_watermark.take_if(|(before, _)| start == Some(*before));
                 let what = || format!("n{sender}'s high watermark of {} in epoch {epoch}", name(part));
                 findings.check_order("isr/read/3", &mut fetched.high_watermark, (offset, seen), what);
             }

@@ -69,16 +69,27 @@ impl Proxies {
 impl Ends {
     /// A fetch from the end of a log whose last epoch is the current one. A negative high watermark tells it to truncate.
     fn fetch(&mut self, topic_id: Uuid, replica_id: i32, epoch: i32, offset: i64, high_watermark: i64) {
+        let mut served = fetch::response::PartitionData { high_watermark, ..Default::default() };
+        if high_watermark < 0 {
+            served.diverging_epoch.end_offset = 0;
+        }
+        self.serve(topic_id, replica_id, epoch, offset, served);
+    }
+
+    fn serve(
+        &mut self,
+        topic_id: Uuid,
+        replica_id: i32,
+        epoch: i32,
+        offset: i64,
+        served: fetch::response::PartitionData,
+    ) {
         let asked = fetch::request::FetchPartition {
             current_leader_epoch: epoch,
             last_fetched_epoch: epoch,
             fetch_offset: offset,
             ..Default::default()
         };
-        let mut served = fetch::response::PartitionData { high_watermark, ..Default::default() };
-        if high_watermark < 0 {
-            served.diverging_epoch.end_offset = 0;
-        }
         let topics =
             vec![fetch::request::FetchTopic { topic_id, partitions: vec![asked], ..Default::default() }];
         let responses = vec![fetch::response::FetchableTopicResponse {
@@ -197,6 +208,21 @@ fn partition_has_one_leader_in_an_epoch_and_its_high_watermark_stays() {
     ends.fetch(TOPIC, 2, 3, 9, 9);
     proxies.connect(3).fetch(TOPIC, 2, 4, 9, 9);
     proxies.violate(&["isr/read/3", "isr/fetch/1", "isr/elect/1"]);
+}
+
+#[test]
+fn high_watermark_goes_back_only_from_the_log_start_offset() {
+    let proxies = Proxies::new();
+    let mut ends = proxies.connect(1);
+    let mut serve = |high_watermark| {
+        let served =
+            fetch::response::PartitionData { high_watermark, log_start_offset: 641, ..Default::default() };
+        ends.serve(TOPIC, 2, 13, 711, served);
+    };
+    [641, 636, 642].into_iter().for_each(&mut serve);
+    proxies.violate(&[]);
+    serve(636);
+    proxies.violate(&["isr/read/3"]);
 }
 
 #[test]

@@ -49,7 +49,7 @@ macro_rules! apis {
 
 apis! {
     ProduceRequest: Topic Partition Acks Records Offset Error;
-    FetchRequest: Topic Partition Replica Epoch Offset LastEpoch HighWatermark Records Diverging Error;
+    FetchRequest: Topic Partition Replica Epoch Offset LastEpoch HighWatermark LogStartOffset Records Diverging Error;
     ListOffsetsRequest: Topic Partition Error;
     MetadataRequest: Topic Error;
     OffsetCommitRequest: Group Epoch Topic Partition Error;

@@ -65,6 +65,7 @@ impl Carries for FetchRequest {
                 .with_known(Leader, one.current_leader.leader_id)
                 .with_known(Epoch, one.current_leader.leader_epoch)
                 .with_known(HighWatermark, one.high_watermark)
+                .with_known(LogStartOffset, one.log_start_offset)
                 .with(Records, has_bytes(one.records.as_ref()))
                 .with(Diverging, is_diverging);
             if visit(part, &mut one.error_code) {
