@@ -73,6 +73,22 @@ impl Consumer {
             let topics = assignment.topic_partitions.iter();
             self.assigned =
                 topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect();
+        } else if s.has_retried {
+            self.recover_assignment(s).await?;
+        }
+        Ok(())
+    }
+
+    /// A heartbeat that failed may have taken effect, and its retry does not get the new assignment.
+    /// Kafka's client sends all fields to get it, which would undo what a script has changed since the join.
+    async fn recover_assignment(&mut self, s: &mut Script) -> Step {
+        let members = s.describe_consumers().await?.members;
+        let own =
+            members.iter().find(|it| it.member_id == self.join.member_id && it.member_epoch == self.epoch);
+        if let Some(own) = own {
+            let topics = own.assignment.topic_partitions.iter();
+            self.assigned =
+                topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect();
         }
         Ok(())
     }

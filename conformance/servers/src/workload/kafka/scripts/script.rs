@@ -40,6 +40,8 @@ pub(in crate::workload) struct Script {
     pub(super) version: Option<i16>,
     pub(super) node: Option<Node>,
     pub(super) attempt: Attempt,
+    /// Whether its last request was sent more than once.
+    pub(super) has_retried: bool,
     /// The topics that it and its forks have created.
     pub(super) topics: Arc<Mutex<BTreeSet<Str>>>,
 }
@@ -78,6 +80,7 @@ impl Script {
             version: None,
             node: None,
             attempt,
+            has_retried: false,
             topics: Arc::default(),
         }
     }
@@ -211,6 +214,7 @@ impl Script {
         let (highest, node) = (self.version.take().unwrap_or(R::HIGHEST), self.node.take());
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
+        self.has_retried = false;
         let began = Instant::now();
         let is_final =
             |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
@@ -246,6 +250,7 @@ impl Script {
                 self.attempt.disturb();
             }
             self.attempt.retry(End::Wrong { step: step.clone(), found: failure.to_string() }).await?;
+            self.has_retried = true;
         }
     }
 
