@@ -63,7 +63,7 @@ def parse() -> argparse.Namespace:
     add("--keep", action="store_true", help="use the last build, even if the sources have changed")
     server = parser.add_argument_group("for broker and coordination").add_argument
     server("--planted", action="store_true", help="the planted bugs instead of the mechanical mutants")
-    server("--visible", action="store_true", help="leave out the sample's mutants whose labels say that no client sees them")
+    server("--visible", action="store_true", help="leave out the sample's mutants whose labels say that no client sees damage")
     server("--simulated", action="store_true", help="run the workload on simulated servers: quicker, and repeatable")
     server("--or-real", action="store_true", help="where the simulation hangs or does not reach a mutant, play one cluster of real processes")
     server("--clusters", type=positive, metavar="N", help="how many are simulated (default: for as much time under faults as a real run has on two cores)")

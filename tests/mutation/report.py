@@ -13,7 +13,9 @@ from .subjects import Subject
 
 SURVIVORS = ROOT / "tests/mutants.survivors"
 EXCUSED = ("equivalent:", "harmless:")
-INVISIBLE = (*EXCUSED, "other-setup:")
+# A slow machine must not fail a run, so neither can a server that is only slower.
+NO_DAMAGE = ("other-setup:", "slower:")
+INVISIBLE = (*EXCUSED, *NO_DAMAGE)
 UNLABELLED = "UNLABELLED"
 
 
@@ -22,8 +24,8 @@ def read_labels() -> dict[str, str]:
     for number, line in enumerate(SURVIVORS.read_text().splitlines(), 1):
         if line and not line.startswith("#"):
             name, _, label = line.partition(" # ")
-            if not re.match(r"(equivalent|harmless|other-setup|no-clause|breaks \S+): \S", label):
-                raise Failure(f"{SURVIVORS}:{number}: expected NAME # equivalent|harmless|other-setup|no-clause|breaks CLAUSE: REASON")
+            if not re.match(r"(equivalent|harmless|other-setup|slower|no-clause|breaks \S+): \S", label):
+                raise Failure(f"{SURVIVORS}:{number}: expected NAME # equivalent|harmless|other-setup|slower|no-clause|breaks CLAUSE: REASON")
             labels[name] = label
     return labels
 
@@ -83,12 +85,12 @@ def print_table(subject: Subject, results: dict[Mutant, Result]) -> None:
 
 def report(subject: Subject, results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     """Prints survivors and shares. Returns whether the share is high enough and the labels are in order."""
-    excused = other_setup = no_clause = unlabelled = mislabelled = 0
+    excused = undamaged = no_clause = unlabelled = mislabelled = 0
     for mutant, result in sorted(results.items(), key=lambda item: item[0].number):
         label = labels.get(mutant.name, UNLABELLED)
         if result.outcome not in KILLED:
             excused += label.startswith(EXCUSED)
-            other_setup += label.startswith("other-setup:")
+            undamaged += label.startswith(NO_DAMAGE)
             no_clause += label.startswith("no-clause:")
             unlabelled += label == UNLABELLED
         elif label.startswith("equivalent:"):
@@ -106,9 +108,9 @@ def report(subject: Subject, results: dict[Mutant, Result], labels: dict[str, st
     breaking = total - excused - no_clause
     print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}")
     # A client can see a server's damage whether or not a clause covers it.
-    visible = total - excused - other_setup
+    visible = total - excused - undamaged
     if subject.launch:
-        print(f"visible, without {other_setup} that need another setup: {share(killed, visible)}")
+        print(f"visible, without {undamaged} that are only slower or need another setup: {share(killed, visible)}")
     judged, count = ("visible", visible) if subject.launch else ("clause-breaking", breaking)
     print(f"the minimum is {subject.minimum:.0%}, {judged}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
