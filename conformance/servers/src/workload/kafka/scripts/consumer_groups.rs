@@ -26,6 +26,14 @@ const INTERVAL_MS: i32 = 345;
 
 pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
 
+fn flat<'a>(topics: impl Iterator<Item = (Uuid, &'a Vec<i32>)>) -> Partitions {
+    topics.flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index))).collect()
+}
+
+pub(super) fn described(assignment: &Assignment) -> Partitions {
+    flat(assignment.topic_partitions.iter().map(|it| (it.topic_id, &it.partitions)))
+}
+
 #[derive(Clone)]
 pub(super) struct Consumer {
     /// Its first heartbeat, with all fields.
@@ -70,10 +78,8 @@ impl Consumer {
         let response = s.ok("a member", request).await?;
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
-            let topics = assignment.topic_partitions.iter();
-            self.assigned =
-                topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect();
-        } else if s.has_retried {
+            self.assigned = flat(assignment.topic_partitions.iter().map(|it| (it.topic_id, &it.partitions)));
+        } else if s.may_have_repeated {
             self.recover_assignment(s).await?;
         }
         Ok(())
@@ -86,9 +92,7 @@ impl Consumer {
         let own =
             members.iter().find(|it| it.member_id == self.join.member_id && it.member_epoch == self.epoch);
         if let Some(own) = own {
-            let topics = own.assignment.topic_partitions.iter();
-            self.assigned =
-                topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect();
+            self.assigned = described(&own.assignment);
         }
         Ok(())
     }

@@ -40,8 +40,8 @@ pub(in crate::workload) struct Script {
     pub(super) version: Option<i16>,
     pub(super) node: Option<Node>,
     pub(super) attempt: Attempt,
-    /// Whether its last request was sent more than once.
-    pub(super) has_retried: bool,
+    /// Whether its last request was sent again after a failure that may have taken effect.
+    pub(super) may_have_repeated: bool,
     /// The topics that it and its forks have created.
     pub(super) topics: Arc<Mutex<BTreeSet<Str>>>,
 }
@@ -80,7 +80,7 @@ impl Script {
             version: None,
             node: None,
             attempt,
-            has_retried: false,
+            may_have_repeated: false,
             topics: Arc::default(),
         }
     }
@@ -214,7 +214,7 @@ impl Script {
         let (highest, node) = (self.version.take().unwrap_or(R::HIGHEST), self.node.take());
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
-        self.has_retried = false;
+        self.may_have_repeated = false;
         let began = Instant::now();
         let is_final =
             |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
@@ -250,7 +250,7 @@ impl Script {
                 self.attempt.disturb();
             }
             self.attempt.retry(End::Wrong { step: step.clone(), found: failure.to_string() }).await?;
-            self.has_retried = true;
+            self.may_have_repeated |= !failure.is_definite();
         }
     }
 

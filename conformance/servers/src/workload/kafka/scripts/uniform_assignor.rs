@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_wire::Str;
 
-use super::consumer_groups::{Consumer, Partitions};
+use super::consumer_groups::{Consumer, Partitions, described};
 use super::script::Script;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Step, eventually, same, sorted};
@@ -25,14 +25,7 @@ async fn targets(s: &mut Script, member: &mut Consumer) -> Step<BTreeMap<Str, Pa
         },
         group.group_epoch
     );
-    let all = group.members.into_iter().map(|it| {
-        let topics = it.target_assignment.topic_partitions.iter();
-        (
-            it.member_id,
-            topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index))).collect(),
-        )
-    });
-    Ok(all.collect())
+    Ok(group.members.into_iter().map(|it| (it.member_id, described(&it.target_assignment))).collect())
 }
 
 /// Members share two topics that do not divide evenly. Each target is balanced, and no member both gains and loses.
