@@ -133,6 +133,14 @@ fn slow_sequence_that_injects_no_fault_is_not_played() {
     prints(3, &line, &["--sequence failover was not played", "can be killed"]);
 }
 
+/// No other server can replace what it loses, and with this seed each stop is a power loss.
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_lone_coordination_server_holds_with_power_losses_and_damaged_files() {
+    let line = "conformance --target coordination-tcp workload --nodes 1 --threads 1 --workload-time 1s";
+    prints(0, line, &["holds"]);
+}
+
 #[test]
 fn misspelt_sequence_is_refused_with_the_names() {
     prints(2, "conformance --target model workload --sequence outages", &["'outage'", "pending-shrink"]);

@@ -128,7 +128,7 @@ impl Driver {
                 stops |= self.take(job);
             }
             if stops {
-                break Ok(());
+                break self.replica.prepare_stop().map_err(|error| error.to_string());
             }
             let now = now(self.origin);
             if self.replica.deadline().is_some_and(|deadline| deadline <= now) {

@@ -277,6 +277,11 @@ impl<D: Disk> TransactionLog<D> {
         Ok(())
     }
 
+    /// Durably records how far the log is flushed, so that later damage there cannot pass for a torn write.
+    pub(crate) fn sync_mark(&self) -> Result<(), LogError> {
+        self.mark.sync()
+    }
+
     /// Restarts the log after `base`. The state at `base` is durable elsewhere.
     pub(crate) fn restart(&mut self, base: Zxid) -> Result<(), LogError> {
         self.truncate(base)?;

@@ -4,7 +4,8 @@
 //! truncated. Flushed data survives any crash and other servers rely on it, so damage there must never be
 //! truncated. To tell the two apart, the log updates the mark after each flush.
 //!
-//! The mark itself is not flushed. A stale mark covers less but is still correct, and a torn one is ignored.
+//! The mark itself is flushed only at a clean stop. A stale mark covers less but is still correct, and a torn
+//! one is ignored.
 //! The mark is durably cleared before a deliberate truncation.
 
 use highwater_core::Zxid;
@@ -67,6 +68,10 @@ impl<F: File> Mark<F> {
     /// Durably clears the mark before the log is truncated.
     pub(super) fn withdraw(&self) -> Result<(), LogError> {
         self.note(Extent::default())?;
+        self.sync()
+    }
+
+    pub(super) fn sync(&self) -> Result<(), LogError> {
         self.0.sync().map_err(io(MARK, "flush it"))
     }
 }

@@ -126,6 +126,17 @@ fn damage_of_what_was_flushed_is_refused_in_the_last_file_too() {
 }
 
 #[test]
+fn damage_is_refused_after_a_clean_stop_and_a_power_loss() {
+    let (disk, log) = filled(8);
+    log.sync_mark().unwrap();
+    drop(log);
+    disk.crash(Loss::Everything);
+    disk.flip_bit(&path("log", zxid(1, 5)), 16 + 20, 3);
+    let error = refusal(&disk);
+    assert!(error.contains("since the file was flushed"), "{error}");
+}
+
+#[test]
 fn log_that_zookeeper_cut_and_went_on_with_is_read() {
     let disk = disk();
     let (mut log, _) = open(&disk, SETTINGS);

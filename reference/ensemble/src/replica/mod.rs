@@ -182,6 +182,15 @@ impl<D: Disk> Replica<D> {
         self.step(now, |replica| replica.take_flushed(flushed));
     }
 
+    /// Call it at a clean stop. Otherwise, after a power loss, damage to the last acknowledged transactions may
+    /// be taken for a torn write and cut off.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn prepare_stop(&self) -> Result<(), LogError> {
+        self.log.sync_mark()
+    }
+
     /// The server's status.
     pub fn status(&self) -> Status {
         let counts = self.database.counts();
