@@ -84,6 +84,7 @@ mod steadiness;
 mod stored_keys;
 mod stored_transactions;
 mod stored_values;
+mod throttling;
 mod topics;
 mod transaction_clocks;
 mod transaction_failover;
@@ -157,6 +158,7 @@ impl Scripted for Kafka {
         RECORDS => indexes::{sparse_indexes};
         RECORDS => response_fields::{fetch_fields, replica_ids};
         RECORDS => segment_bounds::{stable_segments};
+        RECORDS => throttling::{throttled_producer, throttled_consumer};
         CLEANUP => segment_bounds::{earlier_batches, zero_timestamp, joined_segments};
         CLEANUP => segment_bounds::{young_duplicates, emptied_batches, reopened_segment};
         CLEANUP => indexes::{full_indexes, reopened_indexes, compacted_times};

@@ -11,20 +11,20 @@ use highwater_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasReq
 use super::script::Script;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
-const USER: &str = "user";
-const CLIENT: &str = "client-id";
+pub(super) const USER: &str = "user";
+pub(super) const CLIENT: &str = "client-id";
 const IP: &str = "ip";
-const PRODUCE: &str = "producer_byte_rate";
-const CONSUME: &str = "consumer_byte_rate";
+pub(super) const PRODUCE: &str = "producer_byte_rate";
+pub(super) const CONSUME: &str = "consumer_byte_rate";
 const TIME: &str = "request_percentage";
 const MUTATIONS: &str = "controller_mutation_rate";
 const CONNECTIONS: &str = "connection_creation_rate";
 
 /// Each type with its name, or none for the default.
-type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
+pub(super) type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 
 /// Each key with its value, or none for a removal.
-type Changes<'a> = &'a [(&'a str, Option<f64>)];
+pub(super) type Changes<'a> = &'a [(&'a str, Option<f64>)];
 
 type Quotas = BTreeMap<Vec<(String, Option<String>)>, BTreeMap<String, f64>>;
 
@@ -32,7 +32,10 @@ fn owned<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Vec<(St
     sorted(parts.map(|(kind, name)| (kind.to_owned(), name.map(str::to_owned))))
 }
 
-fn altering(entries: &[(Entity<'_>, Changes<'_>)], validate_only: bool) -> AlterClientQuotasRequest {
+pub(super) fn altering(
+    entries: &[(Entity<'_>, Changes<'_>)],
+    validate_only: bool,
+) -> AlterClientQuotasRequest {
     let entries = entries.iter().map(|(entity, changes)| {
         let parts = entity
             .iter()
