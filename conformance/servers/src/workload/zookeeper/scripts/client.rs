@@ -173,6 +173,11 @@ impl Client {
         self.send(&bytes).await
     }
 
+    /// Does not wait for the response, which [`Self::receive`] skips.
+    pub(super) async fn ping(&mut self) -> Step {
+        self.send_request(xid::PING, &Request::Ping(())).await.map_err(|broken| self.fail("a ping", broken))
+    }
+
     /// The next frame that is no event and no response to a ping.
     pub(super) async fn receive(&mut self) -> Result<(ReplyHeader, bytes::Bytes), Broken> {
         loop {

@@ -15,6 +15,7 @@ mod snapshots;
 mod stability;
 mod sweeps;
 mod throttling;
+mod traffic;
 mod watch_tables;
 mod watches;
 mod words;
@@ -65,7 +66,8 @@ impl Scripted for ZooKeeper {
         SESSIONS => connections::{unfinished_handshakes, slow_handshake, abandoned_connection};
         SESSIONS => throttling::{unread_responses, unread_events, crowded_pipelines};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
-        SESSIONS => words::{listed_sessions, counted_packets, reset_counts};
+        SESSIONS => words::{listed_sessions};
+        SESSIONS => traffic::{counted_packets, reset_counts};
         SESSIONS => words::{reported_settings, trace_mask};
         SESSIONS => stability::{steady_servers};
     };

@@ -1,13 +1,11 @@
 //! Scripts about what the four-letter words report, where that is exact in ZooKeeper.
 
-use std::collections::BTreeMap;
-
 use highwater_conformance_history::operation::Node;
 use highwater_jute::connect::ConnectRequest;
 use highwater_jute::request::{SetDataRequest, watcher};
 use highwater_jute::{CreateMode, Request};
 
-use super::client::{Client, Script, create, create_as, delete, exists, multi, new_session, set, watching};
+use super::client::{Client, Script, create, create_as, delete, exists, multi, new_session, watching};
 use super::watches::{PERSISTENT, RECURSIVE, add, of_kind};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 use crate::workload::zookeeper::connection::{Report, ask_word};
@@ -34,7 +32,7 @@ fn under(answer: &str, heading: &str) -> Vec<String> {
     sorted(lines.map_while(|line| line.strip_prefix('\t')).map(str::to_owned))
 }
 
-fn lacks(key: &str) -> End {
+pub(super) fn lacks(key: &str) -> End {
     End::Unsupported(format!("cons or srvr has no field {key}"))
 }
 
@@ -95,59 +93,6 @@ impl Script {
             before.iter_mut().zip(expected).for_each(|(count, change)| *count += change);
         }
         Ok(None)
-    }
-
-    /// The fields of a session's connection in `cons`, and the packets that `srvr` counts for all connections.
-    async fn traffic(&mut self, client: &Client) -> Step<BTreeMap<String, String>> {
-        let (node, id) = (client.node(), format!(",sid={:#x},", client.session.session_id));
-        let (connections, server) = (self.word(node, "cons").await?, self.word(node, "srvr").await?);
-        let line = connections.lines().find(|line| line.contains(&id)).unwrap_or_default();
-        let fields = line.split(['(', ',', ')']).filter_map(|field| field.split_once('='));
-        let totals = server.lines().filter_map(|line| line.split_once(": "));
-        Ok(fields.chain(totals).map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
-    }
-
-    /// Sends a few requests. Returns the first field that counts them wrongly, and its value.
-    async fn miscounted_packets(&mut self, client: &mut Client) -> Step<Option<String>> {
-        let before = self.traffic(client).await?;
-        for request in [exists(&self.root), exists("/"), set(&self.root)] {
-            client.ok("a request that is counted", request).await?;
-        }
-        let after = self.traffic(client).await?;
-        let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
-        for (key, most) in [("recved", 3), ("sent", 3), ("Received", i64::MAX), ("Sent", i64::MAX)] {
-            let growth =
-                count(&after, key).zip(count(&before, key)).map(|(now, then)| now.saturating_sub(then));
-            let growth = growth.ok_or_else(|| lacks(key))?;
-            if !(3..=most).contains(&growth) {
-                return Ok(Some(format!("{key} grows by {growth} with 3 requests")));
-            }
-        }
-        let (xid, zxid) = (format!("{:#x}", client.xid), format!("{:#x}", client.zxid));
-        let last = [("queued", "0"), ("lop", "SETD"), ("lcxid", &xid), ("lzxid", &zxid)];
-        for (key, expected) in last {
-            let found = after.get(key).ok_or_else(|| lacks(key))?;
-            if found != expected {
-                return Ok(Some(format!("{key} is {found} instead of {expected}")));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Whether `crst` and `srst` lower the counts of received packets, which otherwise only grow.
-    async fn resets(&mut self, client: &mut Client) -> Step<[bool; 2]> {
-        let mut are_reset = [false; 2];
-        for ((word, key), is_reset) in
-            [("crst", "recved"), ("srst", "Received")].into_iter().zip(&mut are_reset)
-        {
-            client.post(vec![exists("/"); 20]).await?;
-            client.skip_responses().await?;
-            let count = |fields: BTreeMap<String, String>| fields.get(key)?.parse::<i64>().ok();
-            let before = count(self.traffic(client).await?).ok_or_else(|| lacks(key))?;
-            self.word(client.node(), word).await?;
-            *is_reset = count(self.traffic(client).await?).is_some_and(|after| after < before);
-        }
-        Ok(are_reset)
     }
 
     /// How far `srvr`'s zxid, its node count and that of `mntr` are from what a client reads.
@@ -234,26 +179,6 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
         );
         client.ok("a session", Request::CloseSession(())).await?;
         eventually!(s, "a closed session in wchc, wchp, dump and cons", listed(s).await?, Default::default());
-    }
-    Ok(())
-}
-
-/// Each server counts a connection's packets, and knows its last request. A field that it lacks is not compared.
-pub(super) async fn counted_packets(s: &mut Script) -> Step {
-    s.begin().await?;
-    for node in s.context.nodes() {
-        let mut client = s.open(Some(node)).await?;
-        eventually!(s, "a wrong field in cons or srvr", s.miscounted_packets(&mut client).await?, None);
-    }
-    Ok(())
-}
-
-/// It waits until [`counted_packets`] has ended.
-pub(super) async fn reset_counts(s: &mut Script) -> Step {
-    s.attempt.await_stage(Stage::Busy).await?;
-    for node in s.context.nodes() {
-        let mut client = s.open(Some(node)).await?;
-        eventually!(s, "whether crst and srst reset the counts", s.resets(&mut client).await?, [true; 2]);
     }
     Ok(())
 }
