@@ -203,7 +203,7 @@ impl Peers {
     }
 
     /// Admits the server, which must then serve exactly what is committed. Returns where each later batch ends.
-    async fn lead_busily(
+    pub(super) async fn lead_busily(
         &mut self,
         start: Start<'_>,
         batches: usize,

@@ -14,6 +14,7 @@ mod kills;
 mod late_flushes;
 mod new_files;
 mod notifications;
+mod recovered_tails;
 mod retries;
 mod roles;
 mod votes;
@@ -206,6 +207,11 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-stalls", peers.stall_disk(nemesis, client_address).await?);
         record("played-late-truncation", peers.end_flush_late(nemesis, None).await?);
         record("played-late-snapshot", peers.end_flush_late(nemesis, Some(&wire::tree(0))).await?);
+        for (name, tree) in
+            [("played-recovered-truncation", None), ("played-recovered-snapshot", Some(wire::tree(0)))]
+        {
+            record(name, peers.replace_recovered_tail(nemesis, tree.as_deref(), client_address).await?);
+        }
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
         peers.send_invalid_packets(nemesis, client_address).await?;
         peers.try_roles(nemesis, client_address).await?;
@@ -221,6 +227,8 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
             "played-stalls",
             "played-late-truncation",
             "played-late-snapshot",
+            "played-recovered-truncation",
+            "played-recovered-snapshot",
             "played-new-files",
             "played-epoch-files",
             PLAYED_ERRORS,
