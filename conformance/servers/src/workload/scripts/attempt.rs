@@ -24,6 +24,9 @@ const SETTLING: Duration = Duration::from_millis(500);
 /// No timeout of a server is this short.
 const PROMPT: Duration = Duration::from_millis(500);
 
+/// A script that has retried a step within this time is still polling.
+const POLLING: Duration = Duration::from_secs(2);
+
 /// How the wait for a response ends, in [`Attempt::note_wait`].
 const NO_RESPONSE: &str = ": no response";
 
@@ -106,6 +109,8 @@ pub(super) struct Progress {
     pub(super) stage: Stage,
     pub(super) waits_for: String,
     waits_since: Option<Instant>,
+    /// The last wrong response that it retried, and when.
+    retried: Option<(String, Instant)>,
     /// Whether it failed because a server closed a connection.
     pub(super) was_disconnected: bool,
     /// Whether a request may have taken effect twice, or the script was too slow for a timeout of its own.
@@ -130,6 +135,14 @@ impl Progress {
 
     pub(super) fn note_election(&mut self) {
         self.is_disturbed |= self.has_roles;
+    }
+
+    /// The end of a wait in vain. A script that polls waits for the right response, not for the request that is on its way.
+    pub(super) fn stalled(&mut self) -> End {
+        if let Some((what, _)) = self.retried.take_if(|(_, at)| at.elapsed() < POLLING) {
+            self.waits_for = what;
+        }
+        End::Stalled
     }
 
     /// An end that does not count as a failure.
@@ -309,7 +322,9 @@ impl Attempt {
     /// Waits before another try at a step whose response was wrong.
     pub(in crate::workload) async fn retry(&self, end: End) -> Step {
         let End::Wrong { step, found } = end else { return Err(end) };
-        self.note_wait(format!("{step}: {found}"))?;
+        let what = format!("{step}: {found}");
+        self.note_wait(what.clone())?;
+        lock(&self.progress).retried = Some((what, Instant::now()));
         sleep(RETRY * self.slowdown).await;
         Ok(())
     }
@@ -452,6 +467,20 @@ mod tests {
             sleep(wait).await;
             attempt.note_disconnection();
             assert_eq!(lock(&attempt.progress).is_disturbed, is_excused);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_in_vain_names_the_wrong_response_while_the_script_polls() {
+        let request = "Fetch: no response";
+        for (wait, expected) in [(POLLING / 2, "the offset: 1 instead of 2"), (POLLING * 2, request)] {
+            let attempt = attempt();
+            attempt.retry(wrong("the offset", &1, &2)).await.unwrap();
+            attempt.note_wait(request.to_owned()).unwrap();
+            sleep(wait).await;
+            let mut progress = lock(&attempt.progress);
+            progress.stalled();
+            assert_eq!(progress.waits_for, expected);
         }
     }
 

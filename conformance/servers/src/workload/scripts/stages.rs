@@ -238,7 +238,7 @@ impl<W: Scripted> Stages<'_, '_, W> {
         };
         match self.nemesis.require_within(W::PATIENCE, RECOVERS, "the scripts", are_done).await {
             Err(Stop::Violated(RECOVERS, _)) => {
-                end_within(all, stage, |_| Some(End::Stalled));
+                end_within(all, stage, |progress| Some(progress.stalled()));
                 self.hurries = self.may_hurry;
             }
             result => result?,
