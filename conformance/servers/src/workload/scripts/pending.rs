@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use super::attempt::Progress;
-use super::{Body, End};
+use super::{Body, End, Stage};
 use crate::workload::{Reason, Requirement};
 
 /// A violation takes this many wrong responses at one step, or at any steps, or this many waits in vain.
@@ -39,6 +39,8 @@ pub(super) struct Pending<S> {
     /// Likewise for the connections that a server closed.
     disconnections: Vec<String>,
     pub(super) waits_in_vain: usize,
+    /// The latest stage in which an attempt failed.
+    failed_in: Stage,
     /// How its last attempt failed.
     pub(super) last: Option<String>,
     /// Why the attempts since then were left out.
@@ -56,6 +58,7 @@ pub(super) fn new<S>(&(name, requirement, body): &(&str, Requirement, Body<S>)) 
         wrong: Vec::new(),
         disconnections: Vec::new(),
         waits_in_vain: 0,
+        failed_in: Stage::default(),
         last: None,
         lack: None,
         suspects: Vec::new(),
@@ -64,14 +67,15 @@ pub(super) fn new<S>(&(name, requirement, body): &(&str, Requirement, Body<S>)) 
 
 impl<S> Pending<S> {
     pub(super) fn count(&mut self, attempt: usize, progress: Progress) -> Verdict {
+        let stage = progress.stage;
         let found = match progress.end {
             Some(Ok(())) => return Verdict::Passed,
-            Some(Err(End::Unsupported(why))) => return self.leave_out(why.into()),
+            Some(Err(End::Unsupported(why))) => return self.leave_out(stage, why.into()),
             Some(Err(End::NotDrawn(what))) => {
-                return self.leave_out(Reason::Needs(format!("a cluster with {what}")));
+                return self.leave_out(stage, Reason::Needs(format!("a cluster with {what}")));
             }
             Some(Err(End::TooSlow)) => {
-                return match self.leave_out(TOO_SLOW.into()) {
+                return match self.leave_out(stage, TOO_SLOW.into()) {
                     Verdict::LeftOut(_) => Verdict::TooSlow,
                     verdict => verdict,
                 };
@@ -95,14 +99,14 @@ impl<S> Pending<S> {
         if progress.is_conclusive || repeats {
             return Verdict::Failed { found, stalls };
         }
-        (self.last, self.lack) = (Some(found), None);
+        (self.last, self.lack, self.failed_in) = (Some(found), None, self.failed_in.max(stage));
         self.suspects.extend(progress.suspects);
         Verdict::Undecided
     }
 
-    /// Only a pass clears a failure that counts.
-    fn leave_out(&mut self, reason: Reason) -> Verdict {
-        if self.wrong.is_empty() && self.waits_in_vain == 0 {
+    /// A failure that counts is cleared only if this attempt has come through its stage.
+    fn leave_out(&mut self, reached: Stage, reason: Reason) -> Verdict {
+        if self.wrong.is_empty() && self.waits_in_vain == 0 || reached > self.failed_in {
             return Verdict::LeftOut(reason);
         }
         self.lack = Some(reason);
@@ -163,6 +167,21 @@ mod tests {
             after(false, vec![wrong(), left_out(), wrong(), wrong()]).0,
             Verdict::Failed { .. }
         ));
+    }
+
+    #[test]
+    fn attempt_that_is_left_out_in_a_later_stage_clears_a_failure() {
+        let left_out_after = |failed_in| {
+            let mut script = new::<()>(&("a", ("clause", ""), |()| Box::pin(async { Ok(()) })));
+            [(failed_in, wrong()), (Stage::NodeLost, left_out())].map(|(stage, end)| {
+                let mut progress = Progress::default();
+                (progress.stage, progress.end) = (stage, Some(end));
+                script.count(1, progress)
+            })
+        };
+        assert_eq!(left_out_after(Stage::Healthy)[1], Verdict::LeftOut("no proxy".into()));
+        assert_eq!(left_out_after(Stage::NodeLost)[1], Verdict::Undecided);
+        assert_eq!(left_out_after(Stage::Restarted)[1], Verdict::Undecided);
     }
 
     #[test]
