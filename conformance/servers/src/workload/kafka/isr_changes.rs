@@ -56,7 +56,13 @@ pub(super) async fn unconfirmed_expansion(
         return Ok(Err("a follower that was not heard stayed in the ISR".into()));
     }
     let lag_time = silenced.elapsed();
-    nemesis.sleep(SHRINKING).await?;
+    // Kafka 4.3.1 forgets a pending expansion when it applies the record of the shrink before it.
+    for pause in [Duration::ZERO, SHRINKING] {
+        nemesis.sleep(pause).await?;
+        if !nemesis.wait_for(FAILOVER, async || has_applied_shrinks(kafka, leader, follower)).await? {
+            return Ok(Err("a leader's metadata did not show its smaller ISRs in time".into()));
+        }
+    }
     nemesis.release();
     nemesis.add_rule(&format!("hold all Fetch response to n{leader} topic=__cluster_metadata"))?;
     let loss = LOST_RESPONSES[rng.usize(..LOST_RESPONSES.len())];
@@ -146,4 +152,13 @@ async fn group_beside_controller(client: &mut Client) -> Option<(Membership, Nod
         }
     }
     None
+}
+
+/// Whether a broker's own metadata lacks the follower in each ISR in which another node's does.
+fn has_applied_shrinks(kafka: &Kafka, broker: Node, follower: Node) -> bool {
+    let (view, nodes) = (lock(&kafka.shared.view), kafka.shared.context.nodes());
+    kafka.partitions.iter().all(|partition| {
+        let lacks = |node| view.at(node, partition).is_some_and(|it| !it.isr.contains(&follower));
+        lacks(broker) || !nodes.iter().any(|node| lacks(*node))
+    })
 }
