@@ -1,9 +1,11 @@
 //! The server restarts with an uncommitted tail in its log, and its next leader lacks that tail.
 
 use highwater_conformance_history::zookeeper::Op;
+use highwater_jute::quorum::packet;
 
-use super::broadcasts::{BATCH, KEEPS_UP, Start};
-use super::{Peers, restart, what};
+use super::broadcasts::{BATCH, Broadcast, KEEPS_UP, Start};
+use super::{Peers, Played, restart, same, what};
+use crate::workload::zookeeper::connection::Report;
 use crate::workload::{Completed, Nemesis, Stop};
 
 /// Only the first synchronisation after a restart shows anything, and a slow server may give that up.
@@ -25,7 +27,10 @@ impl Peers {
             self.zxid_after_kill(nemesis).await?;
             let start = snapshot
                 .map_or(Start::Truncate(committed), |tree| Start::Snapshot(tree, |last, _| last - BATCH));
-            played = self.lead_busily(start, 1, client_address).await.map(drop);
+            played = match self.admit(start).await {
+                Ok(leader) => require_commits(nemesis, leader, client_address).await?,
+                Err(why) => Err(why),
+            };
             if played.is_ok() {
                 break;
             }
@@ -33,4 +38,22 @@ impl Peers {
         // A server that the synchronisation has damaged fails at its next one.
         Ok(played.map_err(Into::into))
     }
+}
+
+/// The server may give its leader up. While it serves, it must come to show exactly what is committed.
+async fn require_commits(
+    nemesis: &mut Nemesis<'_, Op>,
+    mut leader: Broadcast,
+    client_address: &str,
+) -> Result<Played, Stop> {
+    let committed = leader.proposed - BATCH;
+    let serves = async || {
+        leader.queue(packet::PING, leader.proposed);
+        if let Err(why) = leader.flush().await {
+            return Ok(Err(why));
+        }
+        let served = Report::of(client_address).await?.zxid;
+        same("the zxid that it serves", served, committed).map(Ok)
+    };
+    nemesis.require(KEEPS_UP, &what("apply the commits that follow its recovered tail"), serves).await
 }
