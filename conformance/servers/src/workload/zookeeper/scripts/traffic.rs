@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 
 use highwater_jute::{CreateMode, Request};
 
-use super::client::{Client, Script, create, create_as, delete, exists, multi, on, reading, set, watching};
+use super::client::{
+    Client, OK, Script, create, create_as, delete, exists, multi, on, reading, set, watching,
+};
 use super::words::lacks;
 use crate::workload::scripts::{Stage, Step, eventually};
 
-/// Requests that can be repeated, with the last one's name in `cons`, and how many events they cause.
-type Requests = (Vec<Request>, &'static str, i64);
+const NO_NODE: &str = "NoNode";
+
+/// Requests that can be repeated, each with its result. Then the last one's name in `cons`, and how many events they cause.
+type Requests = (Vec<(Request, &'static str)>, &'static str, i64);
 
 impl Script {
     /// The fields of a session's connection in `cons`, and the packets that `srvr` counts for all connections.
@@ -26,8 +30,8 @@ impl Script {
     async fn miscounted_packets(&mut self, client: &mut Client, all: &Requests) -> Step<Option<String>> {
         let (requests, name, events) = all;
         let before = self.traffic(client).await?;
-        for request in requests {
-            _ = client.ask("a request that is counted", request.clone()).await?;
+        for (request, result) in requests {
+            client.gets("a request that is counted", request.clone(), result).await?;
         }
         let after = self.traffic(client).await?;
         let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
@@ -81,23 +85,30 @@ pub(super) async fn counted_packets(s: &mut Script) -> Step {
     s.begin().await?;
     let (root, absent, nodes) = (&s.root.clone(), &s.path("absent"), s.context.nodes());
     let table: [Requests; 12] = [
-        (vec![exists(root), exists("/"), set(root)], "SETD", 0),
-        (vec![Request::GetData(watching(root)), set(root)], "SETD", 1),
-        (vec![exists(absent)], "EXIS", 0),
-        (vec![Request::GetData(reading(root))], "GETD", 0),
-        (vec![Request::GetChildren(reading(root))], "GETC", 0),
-        (vec![Request::Sync(on(root))], "SYNC", 0),
-        (vec![create_as(&s.path("n"), CreateMode::PersistentSequential)], "CREA", 0),
-        (vec![Request::Exists(watching(absent)), create(absent), delete(absent)], "DELE", 1),
-        (vec![multi([set(root)])], "MULT", 0),
+        (vec![(exists(root), OK), (exists("/"), OK), (set(root), OK)], "SETD", 0),
+        (vec![(Request::GetData(watching(root)), OK), (set(root), OK)], "SETD", 1),
+        (vec![(exists(absent), NO_NODE)], "EXIS", 0),
+        (vec![(Request::GetData(reading(root)), OK)], "GETD", 0),
+        (vec![(Request::GetChildren(reading(root)), OK)], "GETC", 0),
+        (vec![(Request::Sync(on(root)), OK)], "SYNC", 0),
+        (vec![(create_as(&s.path("n"), CreateMode::PersistentSequential), OK)], "CREA", 0),
+        (
+            vec![(Request::Exists(watching(absent)), NO_NODE), (create(absent), OK), (delete(absent), OK)],
+            "DELE",
+            1,
+        ),
+        (vec![(multi([set(root)]), OK)], "MULT", 0),
         // The leader refuses these, so no server processes them.
-        (vec![create(root)], "NA", 0),
-        (vec![set(absent)], "NA", 0),
-        (vec![delete(absent)], "NA", 0),
+        (vec![(create(root), "NodeExists")], "NA", 0),
+        (vec![(set(absent), NO_NODE)], "NA", 0),
+        (vec![(delete(absent), NO_NODE)], "NA", 0),
     ];
-    for (place, node) in nodes.iter().enumerate() {
-        let mut client = s.open(Some(*node)).await?;
-        for requests in table.iter().skip(place).step_by(nodes.len()) {
+    // A leader and a follower each get all rows. The other servers share them.
+    let roles = [s.server(true).await, s.server(false).await];
+    for (place, &node) in nodes.iter().enumerate() {
+        let mut client = s.open(Some(node)).await?;
+        let (first, stride) = if roles.contains(&Some(node)) { (0, 1) } else { (place, nodes.len()) };
+        for requests in table.iter().skip(first).step_by(stride) {
             let step = "a wrong field in cons or srvr";
             eventually!(s, step, s.miscounted_packets(&mut client, requests).await?, None);
         }
