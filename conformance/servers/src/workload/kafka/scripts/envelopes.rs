@@ -12,7 +12,7 @@ use highwater_wire::{ErrorCode, Uuid};
 
 use super::controllers::{Admin, SETTING};
 use super::requests::Request;
-use super::script::{Script, same_code};
+use super::script::{Script, has_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, UNKNOWN_BROKER, creating};
 use crate::wire::describe_quorum;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, wrong};
@@ -40,8 +40,7 @@ impl Admin {
         same(&format!("the correlation id of {step}"), correlation_of(&inner).ok(), Some(CORRELATION))?;
         let response =
             decode_response::<R>(version, inner).map_err(|error| wrong(&step, &error, &"a response"))?;
-        let (code, _) = R::part(response).ok_or_else(|| wrong(&step, &"no entry", &"one entry"))?;
-        same_code(R::API_KEY, "an envelope", code, expected)
+        has_code::<R>("an envelope", response, expected)
     }
 }
 

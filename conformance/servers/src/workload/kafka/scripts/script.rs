@@ -53,6 +53,16 @@ pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: Err
     Err(wrong(&format!("{api:?} for {step}"), &format_args!("{found}"), &format_args!("{expected}")))
 }
 
+/// Like [`same_code`], for the one entry of a whole response.
+pub(super) fn has_code<R: Request>(step: &str, response: R::Response, expected: ErrorCode) -> Step {
+    let (code, _) = R::part(response).ok_or_else(|| no_entry(step))?;
+    same_code(R::API_KEY, step, code, expected)
+}
+
+fn no_entry(step: &str) -> End {
+    wrong(step, &"no entry", &"one entry")
+}
+
 /// A slow machine only makes a wait longer.
 pub(super) fn has_taken(step: &str, began: Instant, least_ms: i32) -> Step {
     let passed = began.elapsed();
@@ -235,7 +245,7 @@ impl Script {
                 Err(failure) => Err(Failure::Unsent(failure.to_string())),
             };
             let failure = match response.map(part) {
-                Ok(None) => return Err(wrong(&step, &"no entry", &"one entry")),
+                Ok(None) => return Err(no_entry(&step)),
                 Ok(Some((code, part))) if code == expected || is_final(code) => return Ok((code, part)),
                 Ok(Some((code, _))) => Failure::Code(code),
                 Err(failure) if failure.is_unsupported() => {

@@ -1,13 +1,12 @@
 //! Scripts about clients that exceed a quota of bytes (KIP-13, KIP-55, KIP-219). Each quota names a client id of its script.
 
+use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
-use highwater_wire::{ApiKey, ErrorCode};
 use tokio::time::Instant;
 
 use super::quotas::{CLIENT, CONSUME, Changes, Entity, PRODUCE, USER, altering};
 use super::records::{batch_counts, batch_of};
-use super::requests::Request;
-use super::script::{Script, has_taken, same_code};
+use super::script::{Script, has_code, has_taken};
 use crate::client::now;
 use crate::workload::scripts::{Step, eventually, same, wrong};
 
@@ -81,8 +80,7 @@ async fn write(s: &mut Script, batch: Vec<u8>) -> Step<i32> {
     let step = "a client with a quota";
     let response = s.whole(step, s.produce(batch)).await?;
     let throttle_ms = response.throttle_time_ms;
-    let (code, _) = ProduceRequest::part(response).ok_or_else(|| wrong(step, &"no entry", &"one entry"))?;
-    same_code(ApiKey::Produce, step, code, ErrorCode::NONE).map(|()| throttle_ms)
+    has_code::<ProduceRequest>(step, response, ErrorCode::NONE).map(|()| throttle_ms)
 }
 
 /// Returns the throttle time, and the number of batches.
