@@ -85,12 +85,11 @@ def print_table(subject: Subject, results: dict[Mutant, Result]) -> None:
 
 def report(subject: Subject, results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     """Prints survivors and shares. Returns whether the share is high enough and the labels are in order."""
-    excused = undamaged = no_clause = unlabelled = mislabelled = 0
+    excused = no_clause = unlabelled = mislabelled = 0
     for mutant, result in sorted(results.items(), key=lambda item: item[0].number):
         label = labels.get(mutant.name, UNLABELLED)
         if result.outcome not in KILLED:
             excused += label.startswith(EXCUSED)
-            undamaged += label.startswith(NO_DAMAGE)
             no_clause += label.startswith("no-clause:")
             unlabelled += label == UNLABELLED
         elif label.startswith("equivalent:"):
@@ -108,10 +107,12 @@ def report(subject: Subject, results: dict[Mutant, Result], labels: dict[str, st
     breaking = total - excused - no_clause
     print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}")
     # A client can see a server's damage whether or not a clause covers it.
-    visible = total - excused - undamaged
+    visible = [result for mutant, result in results.items() if not labels.get(mutant.name, "").startswith(INVISIBLE)]
+    judged, count = ("visible", len(visible)) if subject.launch else ("clause-breaking", breaking)
     if subject.launch:
-        print(f"visible, without {undamaged} that are only slower or need another setup: {share(killed, visible)}")
-    judged, count = ("visible", visible) if subject.launch else ("clause-breaking", breaking)
+        # Kills are left out by their labels too, so that `--visible` gives the same share.
+        killed = sum(result.outcome in KILLED for result in visible)
+        print(f"visible, without {total - count} that are labelled otherwise: {share(killed, count)}")
     print(f"the minimum is {subject.minimum:.0%}, {judged}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
     if mislabelled:
