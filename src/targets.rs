@@ -102,6 +102,15 @@ pub(crate) fn open(arguments: &TargetArguments) -> Result<Target, Failure> {
     Ok(if name == "reference" { with_servers(target) } else { target })
 }
 
+/// Says before a run whether the target's workload can have dedicated controllers.
+pub(crate) fn check_dedicated_controllers(target: &Target, nodes: Option<u8>) -> Result<(), String> {
+    #[cfg(feature = "full")]
+    if target.name == "reference" {
+        return simulated::check_dedicated_controllers(nodes);
+    }
+    target.check_dedicated_controllers(nodes)
+}
+
 /// Adds the simulated servers, on which the workloads run.
 #[cfg(feature = "full")]
 fn with_servers(reference: Target) -> Target {

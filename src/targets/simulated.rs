@@ -7,6 +7,9 @@ use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadReq
 use highwater_coordination::ServiceConfig;
 use highwater_server::config::ServerConfig;
 
+/// The launch file only needs a path that exists.
+const PROGRAM: &str = "/";
+
 pub(super) fn workload(
     flaw: Option<&str>,
     about: ScenarioKind,
@@ -18,14 +21,19 @@ pub(super) fn workload(
     {
         return Err(Fault::Unsupported(format!("flaw {flaw} in these servers")));
     }
-    // The launch file only needs a path that exists.
-    let program = "/".into();
+    let program = PROGRAM.into();
     let (product, main): (_, SimulatedMain) = match is_ensemble {
         true => (Product::Coordination { program }, |start| Box::pin(coordination(start))),
         false => (Product::Reference { program }, |start| Box::pin(broker(start))),
     };
     let settings = flaw.map(|flaw| ("highwater.flaw".to_owned(), flaw.to_owned()));
     Simulated::new(product.launch()?, main, settings.into_iter().collect()).workload(about, request)
+}
+
+pub(super) fn check_dedicated_controllers(nodes: Option<u8>) -> Result<(), String> {
+    let launch =
+        Product::Reference { program: PROGRAM.into() }.launch().map_err(|fault| fault.to_string())?;
+    Simulated::check_dedicated_controllers(&launch, nodes)
 }
 
 /// Runs either server until it fails or has stopped.

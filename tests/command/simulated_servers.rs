@@ -62,7 +62,7 @@ fn slow_brokers_take_writes_without_their_dedicated_controllers() {
 #[test]
 fn dedicated_controllers_need_enough_kafka_nodes() {
     let line = "conformance --target reference --dedicated-controllers";
-    prints(3, &format!("{line} workload-kafka --nodes 3"), &["found 3 nodes, expected at least 6"]);
+    prints(2, &format!("{line} workload-kafka --nodes 3"), &["found 3 nodes, expected at least 6"]);
     prints(2, &format!("{line} workload-zookeeper"), &["only Kafka has them"]);
     prints(2, &format!("{line} KH"), &["--dedicated-controllers: no workload is selected"]);
 }

@@ -65,6 +65,15 @@ impl Simulated {
         Self { launch: Arc::new(launch), main, settings }
     }
 
+    /// Says before a run whether its workload can have dedicated controllers.
+    ///
+    /// # Errors
+    /// What the user has to change.
+    #[doc(hidden)]
+    pub fn check_dedicated_controllers(launch: &Launch, nodes: Option<u8>) -> Result<(), String> {
+        workload::size_with_controllers(launch, nodes, 0).map(drop)
+    }
+
     /// Runs the workload for this kind of system.
     ///
     /// # Errors
