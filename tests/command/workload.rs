@@ -138,7 +138,8 @@ fn slow_sequence_that_injects_no_fault_is_not_played() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_lone_coordination_server_holds_with_power_losses_and_damaged_files() {
     let line = "conformance --target coordination-tcp workload --nodes 1 --threads 1 --workload-time 1s";
-    prints(0, line, &["holds"]);
+    let report = prints(0, line, &["holds"]);
+    assert!(!report.contains("damaged-"), "a damaged file was left out:\n{report}");
 }
 
 #[test]
