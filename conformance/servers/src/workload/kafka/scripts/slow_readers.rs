@@ -26,16 +26,17 @@ const UNREAD_BYTES: usize = 6 << 20;
 const PAUSE_MS: u64 = 400;
 
 /// The socket takes only a part of some response. A broker may send large reads from its files, and small ones from memory.
+/// It may read a closed segment in yet another way. The third batch closes the first segment.
 pub(super) async fn unread_responses(s: &mut Script) -> Step {
     s.attempt.rely_on_leader();
     let node = s.client.any_node();
     // Another script lowers the brokers' limit.
-    s.create_replicas(&[node], &[("max.message.bytes", "1000000")]).await?;
+    s.create_replicas(&[node], &[("max.message.bytes", "1000000"), ("segment.bytes", "1048576")]).await?;
     s.await_stage(Stage::Busy).await?;
-    for (offset, count) in [(0, 150), (150, 1500)] {
+    for (offset, count, read_from) in [(0, 150, 0), (150, 1500, 150), (1650, 1500, 150)] {
         let batch = batch_of("k", &vec![now(); count]);
         s.append(s.produce(batch.clone()), offset).await?;
-        let (numbers, fetch) = (0..=(UNREAD_BYTES / batch.len()) as i32, s.fetch(offset));
+        let (numbers, fetch) = (0..=(UNREAD_BYTES / batch.len()) as i32, s.fetch(read_from));
         let frame = |number| Frame::request(&fetch, BY_NAME, number, None).expect("a valid fetch").to_bytes();
         let broken = |error: io::Error| interrupted(s, Failure::NoResponse(error.to_string()));
         s.attempt.note_wait("responses that were not read at once".to_owned())?;
