@@ -2,13 +2,17 @@
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_wire::ErrorCode;
+use highwater_wire::frame::Frame;
 use highwater_wire::messages::describe_transactions::response::TransactionState;
 
+use super::connections::interrupted;
+use super::frames::{receive, send};
 use super::internal_logs::InternalLog;
-use super::script::{LONG_MS, Script, needs};
+use super::script::{LONG_MS, Script, is_temporary, needs};
 use super::topics::{DELETE, SET};
 use super::transactions::Producer;
 use crate::records::Decoded;
+use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::view::TRANSACTIONS_TOPIC;
 use crate::workload::scripts::{Step, same, sleep_ms};
 
@@ -162,5 +166,31 @@ async fn exceed_limit(s: &mut Script) -> Step {
     own.await_state(COMMIT.0).await?;
     same("the end of a topic that could not be added", topic.offset(LATEST).await?, 0)?;
     s.await_stable().await?;
-    same("the committed keys", s.keys(true).await?.as_str(), "a a")
+    same("the committed keys", s.keys(true).await?.as_str(), "a a")?;
+    exceed_limit_together(s).await
+}
+
+/// Records that each fit are not refused for good because their requests came together.
+async fn exceed_limit_together(s: &mut Script) -> Step {
+    // Several of these share a partition of the log.
+    let mut all = Vec::from_iter((0..7).map(|it| s.other(&format!("{it}{}", "x".repeat(BATCH_BYTES / 2)))));
+    let mut frames = Vec::new();
+    for own in &mut all {
+        Producer::new(own, false, LONG_MS).await?;
+        let frame = Frame::request(&own.init(LONG_MS, (-1, -1)), 1, 0, None).expect("a valid request");
+        frames.extend(frame.to_bytes());
+    }
+    s.attempt.note_wait("the responses to pipelined requests with long ids".to_owned())?;
+    let mut stream = send(s, &[&frames[..]]).await?;
+    for _ in &all {
+        // The correlation id and the throttle time come first.
+        let code = receive(&mut stream, 5).await.get(4).copied().map(ErrorCode);
+        let code = code.ok_or_else(|| interrupted(s, Failure::NoResponse("it was closed".to_owned())))?;
+        let fatal = (code.is_error() && !is_temporary(code)).then_some(code);
+        same("a fatal error for a record that fits max.message.bytes", fatal, None)?;
+    }
+    for own in &mut all {
+        Producer::new(own, false, LONG_MS).await?;
+    }
+    Ok(())
 }
