@@ -1,4 +1,5 @@
-//! Uses up the epochs of a few transactional ids during the faults, for [the script](super::scripts) about the last one.
+//! Uses up the epochs of a few transactional ids during the faults, for [the scripts](super::scripts)
+//! about the last one.
 //!
 //! Each epoch takes a write of the coordinator, so only a single broker has the time.
 
@@ -21,8 +22,8 @@ const WINDOW: i16 = 100;
 /// Requests that were given up may still take this many epochs.
 const MARGIN: i16 = 5 * WINDOW;
 
-pub(super) fn aged_ids(client: &Client) -> [Str; 2] {
-    [1, 2].map(|number| format!("{}aged-{number}", client.shared.context.prefix).as_str().into())
+pub(super) fn aged_ids(client: &Client) -> [Str; 3] {
+    [1, 2, 3].map(|number| format!("{}aged-{number}", client.shared.context.prefix).as_str().into())
 }
 
 /// Takes some more epochs after `epoch`, but none after `goal`. Returns the last.
@@ -55,8 +56,9 @@ pub(super) fn start(kafka: &mut Kafka) {
 }
 
 async fn run(mut client: Client) {
-    let ([one, other], rng) = (aged_ids(&client), client.rng.fork());
-    tokio::join!(age(Client::new(NAME, &client.shared, rng), one), age(client, other));
+    let [first, second, third] =
+        aged_ids(&client).map(|id| age(Client::new(NAME, &client.shared, client.rng.fork()), id));
+    tokio::join!(first, second, third);
 }
 
 async fn age(mut client: Client, id: Str) {

@@ -263,7 +263,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => pairs::{transaction_pairs};
         TRANSACTIONS => expiry::{aged_producer};
         TRANSACTIONS => bursts::{quiet_bursts};
-        TRANSACTIONS => producer_limits::{first_producer, last_epoch};
+        TRANSACTIONS => producer_limits::{first_producer, last_epoch, last_timeout};
         TRANSACTIONS => transaction_lists::{transaction_lists};
         TRANSACTIONS => transaction_versions::{offset_versions, refused_offsets};
         TRANSACTIONS => transaction_writes::{mixed_producers, misdirected_writes};

@@ -21,6 +21,16 @@ impl Script {
         Self { name, ..self.fork() }
     }
 
+    /// Creates the group, and returns a fork for each id whose epochs were used up.
+    async fn with_aged_ids(&mut self) -> Step<[Self; 3]> {
+        self.needs_transactions()?;
+        if self.client.nodes().len() > 1 {
+            return Err(End::NotDrawn("a single broker"));
+        }
+        self.create_group(1).await?;
+        Ok(aged_ids(&self.client).map(|id| self.with_id(id)))
+    }
+
     /// The group that is named after the topic must have this offset, and the topic these keys.
     async fn has_committed(&mut self, keys: &str, offset: i64) -> Step {
         let s = &mut self.with_id(self.partition.name.clone());
@@ -38,7 +48,8 @@ impl Producer {
         s.with_id(request.group_id.clone()).ok("an offset", request).await
     }
 
-    async fn in_last_epoch(s: &mut Script, until: Instant) -> Step<Self> {
+    async fn in_last_epoch(s: &mut Script, timeout_ms: i32) -> Step<Self> {
+        let until = Instant::now() + if s.attempt.is_repeated() { REPEATED_AGEING } else { FIRST_AGEING };
         let mut epoch = Self::newest(s).await?.epoch;
         while epoch != LAST_EPOCH - 1 {
             if Instant::now() > until {
@@ -55,7 +66,7 @@ impl Producer {
                 }
             };
         }
-        let producer = Self::newest(s).await?;
+        let producer = Self::new(s, true, timeout_ms).await?;
         same("the last epoch", producer.epoch, LAST_EPOCH).map(|()| producer)
     }
 
@@ -96,22 +107,18 @@ pub(super) async fn first_producer(s: &mut Script) -> Step {
 
 /// After its last epoch a producer gets a new id, from EndTxn or from InitProducerId. A retry under the old id gets the same.
 pub(super) async fn last_epoch(s: &mut Script) -> Step {
-    s.needs_transactions()?;
-    if s.client.nodes().len() > 1 {
-        return Err(End::NotDrawn("a single broker"));
-    }
-    s.create_group(1).await?;
-    let [ending, bumping] = &mut aged_ids(&s.client).map(|id| s.with_id(id));
-    let until = Instant::now() + if s.attempt.is_repeated() { REPEATED_AGEING } else { FIRST_AGEING };
-    let (mut ender, mut bumper) =
-        tokio::try_join!(Producer::in_last_epoch(ending, until), Producer::in_last_epoch(bumping, until))?;
+    let [ending, bumping, _] = &mut s.with_aged_ids().await?;
+    let (mut ender, mut bumper) = tokio::try_join!(
+        Producer::in_last_epoch(ending, LONG_MS),
+        Producer::in_last_epoch(bumping, LONG_MS)
+    )?;
 
     ender.transform(ending, "a", 2).await?;
     let (zombie, end) = (ender.clone(), ender.decision(ending, true));
     let given = ending.ok("the last epoch", end.clone()).await?;
     ender.take_id((given.producer_id, given.producer_epoch))?;
     s.has_committed("a", 2).await?;
-    let again = ending.ok("a retry in the last epoch", end).await?;
+    let again = ending.ok("a retry in the last epoch", end.clone()).await?;
     same("the producer that a retry gets", (again.producer_id, again.producer_epoch), (ender.id, 0))?;
     let earlier = Producer { epoch: LAST_EPOCH - 1, ..zombie.clone() };
     let (step, unmapped) = ("the old id before its last epoch", ErrorCode::INVALID_PRODUCER_ID_MAPPING);
@@ -134,7 +141,13 @@ pub(super) async fn last_epoch(s: &mut Script) -> Step {
     let again = bumping.ok("a retry in the last epoch", bump).await?;
     same("the producer that a retry gets", (again.producer_id, again.producer_epoch), (bumper.id, 0))?;
 
-    ender.transform(ending, "b", 3).await?;
+    bumper.transform(bumping, "b", 3).await?;
+    ending.await_stage(Stage::Restarted).await?;
+    // An earlier release may not store the previous producer id.
+    if s.is_kafka_4_3() {
+        let it = ending.ok("a retry in the last epoch", end).await?;
+        same("the producer that a retry gets", (it.producer_id, it.producer_epoch), (ender.id, 0))?;
+    }
     for (own, producer) in [(bumping, &mut bumper), (ending, &mut ender)] {
         own.await_stage(Stage::Restarted).await?;
         producer.write(own, "c").await?;
@@ -142,4 +155,21 @@ pub(super) async fn last_epoch(s: &mut Script) -> Step {
     }
     s.await_stage(Stage::Restarted).await?;
     s.has_committed("a b c c", 3).await
+}
+
+/// A transaction in the last epoch times out like any other, and the next producer gets a new id.
+pub(super) async fn last_timeout(s: &mut Script) -> Step {
+    const TIMEOUT_MS: i32 = 300;
+    let [.., own] = &mut s.with_aged_ids().await?;
+    let old = Producer::in_last_epoch(own, TIMEOUT_MS).await?;
+    // On a slow machine the timeout comes first.
+    own.ask("a partition", old.add(own), ErrorCode::NONE).await?;
+    let write = old.next_write(own, "aborted");
+    own.ask("the last epoch", write, ErrorCode::NONE).await?;
+    own.await_state("CompleteAbort").await?;
+    let mut new = Producer::newest(own).await?;
+    same("whether the id after the last epoch is new", new.id != old.id, true)?;
+    new.transform(own, "a", 2).await?;
+    new.end(own, true).await?;
+    s.has_committed("a", 2).await
 }
