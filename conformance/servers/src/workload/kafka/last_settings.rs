@@ -8,7 +8,9 @@ use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
-use highwater_wire::messages::{InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest};
+use highwater_wire::messages::{
+    AddOffsetsToTxnRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+};
 use highwater_wire::{ErrorCode, Str};
 use tokio::time::Instant;
 
@@ -30,6 +32,9 @@ pub(super) const RETENTION: Duration = Duration::from_secs(60);
 pub(super) const OFFSET_RETENTION: (&str, &str) = ("offsets.retention.minutes", "1");
 
 const SETTINGS: [(&str, &str); 2] = [OFFSET_RETENTION, (EXPIRY_INTERVAL, "100")];
+
+/// It is within the default of `transaction.max.timeout.ms`, and outlasts most clusters.
+const TRANSACTION_TIMEOUT_MS: i32 = 850_000;
 
 /// The last version of LeaveGroup with one member.
 const LEAVES_ALONE: i16 = 2;
@@ -61,6 +66,8 @@ pub(super) struct Aged {
     pub(super) producer_id: i64,
     /// That of an even older transactional id, which is used again before the other expires.
     pub(super) busy_producer_id: i64,
+    /// That of another older one, whose transaction stays open. It has no records.
+    pub(super) open_producer_id: i64,
     /// Set once all groups await the restart. They cannot be prepared twice.
     pub(super) is_prepared: OnceLock<()>,
     /// Set once the transactional id has expired.
@@ -77,6 +84,10 @@ pub(super) fn transactional_id(client: &Client) -> Str {
 
 pub(super) fn busy_transactional_id(client: &Client) -> Str {
     format!("{}aged-busy", client.shared.context.prefix).into()
+}
+
+pub(super) fn open_transactional_id(client: &Client) -> Str {
+    format!("{}aged-open", client.shared.context.prefix).into()
 }
 
 fn is_possible(kafka: &Kafka) -> Completed {
@@ -123,6 +134,14 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
     check(joined.error_code)?;
     let request = LeaveGroupRequest { group_id, member_id: joined.member_id, members: Vec::new() };
     check(client.ask(node, request, LEAVES_ALONE, TIMEOUT).await?.error_code)?;
+    let open_producer_id = init(client, node, open_transactional_id(client)).await?;
+    let request = AddOffsetsToTxnRequest {
+        transactional_id: open_transactional_id(client),
+        producer_id: open_producer_id,
+        producer_epoch: 0,
+        group_id: group(client, Fate::Abandoned),
+    };
+    check(client.ask(node, request, i16::MAX, TIMEOUT).await?.error_code)?;
     let busy_producer_id = init(client, node, busy_transactional_id(client)).await?;
     let producer_id = init(client, node, transactional_id(client)).await?;
     Ok(Aged {
@@ -130,6 +149,7 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
         partitions,
         producer_id,
         busy_producer_id,
+        open_producer_id,
         is_prepared: OnceLock::new(),
         is_forgotten: OnceLock::new(),
     })
@@ -138,7 +158,7 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
 async fn init(client: &mut Client, node: Node, id: Str) -> Result<i64, Failure> {
     let request = InitProducerIdRequest {
         transactional_id: Some(id),
-        transaction_timeout_ms: 60_000,
+        transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
         ..Default::default()
     };
     let given = client.ask(node, request, i16::MAX, TIMEOUT).await?;

@@ -16,7 +16,8 @@ use super::topics::SET;
 use super::transactions::Producer;
 use crate::workload::kafka::Shared;
 use crate::workload::kafka::last_settings::{
-    Aged, FATES, OFFSET_RETENTION, RETENTION, busy_transactional_id, group, transactional_id,
+    Aged, FATES, OFFSET_RETENTION, RETENTION, busy_transactional_id, group, open_transactional_id,
+    transactional_id,
 };
 use crate::workload::kafka::settings::{ID_EXPIRY_INTERVAL, ID_RETENTION};
 use crate::workload::kafka::topic_settings::describing;
@@ -146,6 +147,7 @@ async fn outlasts_other(s: &mut Script, aged: &Aged, what: &str) -> Step<bool> {
 }
 
 /// A transactional id that was not used for its retention time is forgotten. An older one that was used is kept.
+/// So is one with an open transaction.
 ///
 /// This runs among the other scripts. Until the restart after theirs the retention is the age of that id, which is much older than their ids.
 pub(super) async fn aged_producer(s: &mut Script) -> Step {
@@ -180,6 +182,12 @@ pub(super) async fn aged_producer(s: &mut Script) -> Step {
     );
     s.refuses_expired(&old).await?;
     aged.is_forgotten.get_or_init(|| ());
+    if used.is_some() {
+        let mut open = Script { name: open_transactional_id(&s.client), ..s.fork() };
+        let is_kept =
+            open.has_producer(&Producer { id: aged.open_producer_id, ..Producer::default() }).await?;
+        s.attempt.same_data("whether a transactional id with an open transaction is kept", is_kept, true)?;
+    }
     busy.await_stage(Stage::Restarted).await?;
     let is_kept = busy.has_producer(&producer).await?;
     match used.filter(|used| used.elapsed() < HEAD_START) {

@@ -16,7 +16,7 @@ use crate::client::now;
 use crate::wire::CONSUMER;
 use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::read_committed::whole_batches;
-use crate::workload::scripts::{Step, eventually, same, sorted};
+use crate::workload::scripts::{Step, eventually, same, sleep_ms, sorted};
 
 /// The first version of Fetch that has the replica id in `replica_state` (KIP-903).
 const WITH_REPLICA_STATE: i16 = 15;
@@ -217,6 +217,8 @@ pub(super) async fn unverified_epochs(s: &mut Script) -> Step {
         producer.produce(s, "a partition that was not added", "late", code).await?;
     }
     s.ok("a partition", new.add(s)).await?;
+    // The leader looks for expired producers meanwhile, and must keep what it knows of this one.
+    sleep_ms(700).await;
     let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
     at(&new, 6).produce(s, "the batch after an unverified one", "late", gap).await?;
     at(&new, 5).produce(s, "a batch after those of an earlier epoch", "a", ErrorCode::NONE).await?;

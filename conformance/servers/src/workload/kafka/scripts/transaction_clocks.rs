@@ -114,5 +114,20 @@ pub(super) async fn renewed_producer(s: &mut Script) -> Step {
                 .await?;
         }
     }
-    Ok(())
+    retry_after_timeout(&mut s.other("brief")).await
+}
+
+/// The retry of a commit succeeds, also once the transaction would have timed out.
+async fn retry_after_timeout(s: &mut Script) -> Step {
+    const TIMEOUT_MS: u16 = 800;
+    let producer = Producer::new(s, true, TIMEOUT_MS.into()).await?;
+    s.ask("a partition", producer.add(s), ErrorCode::NONE).await?;
+    let commit = producer.decision(s, true);
+    // On a slow machine the timeout comes first.
+    if s.ask("a transaction", commit, ErrorCode::NONE).await?.0 != ErrorCode::NONE {
+        return Ok(());
+    }
+    sleep_ms(TIMEOUT_MS.into()).await;
+    let epoch = producer.try_end(s, "a retry after the timeout", true, ErrorCode::NONE).await?;
+    same("the epoch after a late retry", epoch, producer.epoch + 1)
 }
