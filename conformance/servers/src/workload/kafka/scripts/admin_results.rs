@@ -103,15 +103,18 @@ pub(super) async fn creation_results(s: &mut Script) -> Step {
     let (id, unknown) = (s.partition.id, Uuid(!other_id.0));
     let by_id = |topic_id| DeleteTopicState { name: None, topic_id };
     let by_name = |name: &Str| DeleteTopicState { name: Some(name.clone()), topic_id: Uuid::default() };
-    let absent = s.other("unknown").name;
+    let [absent, also_absent] = ["unknown", "unknown-too"].map(|suffix| s.other(suffix).name);
+    let topics =
+        vec![by_id(unknown), by_name(&s.name), by_name(&absent), by_id(other_id), by_name(&also_absent)];
     same(
         "topics that are deleted by name and by id",
-        s.delete_all(vec![by_id(unknown), by_name(&s.name), by_name(&absent), by_id(other_id)]).await?,
+        s.delete_all(topics).await?,
         vec![
             (None, unknown, ErrorCode::UNKNOWN_TOPIC_ID.0),
             (Some(s.name.clone()), id, 0),
             (Some(other.name.clone()), other_id, 0),
             (Some(absent), Uuid::default(), UNKNOWN),
+            (Some(also_absent), Uuid::default(), UNKNOWN),
         ],
     )
 }

@@ -141,7 +141,13 @@ pub(super) async fn disabled_verification(s: &mut Script) -> Step {
     s.ok("a partition", producer.add(s)).await?;
     producer.end(s, true).await?;
     s.await_stable().await?;
-    same("the keys after the commit", s.keys(true).await?.as_str(), "early")
+    same("the keys after the commit", s.keys(true).await?.as_str(), "early")?;
+    // In version 2 the leader still adds the partition.
+    let mut producer = Producer::newest(s).await?;
+    producer.write(s, "added").await?;
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    same("the keys after a commit in version 2", s.keys(true).await?.as_str(), "early added")
 }
 
 pub(super) async fn early_producer_expiry(s: &mut Script) -> Step {

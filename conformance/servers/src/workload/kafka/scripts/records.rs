@@ -606,6 +606,13 @@ pub(super) async fn invalid_writes(s: &mut Script) -> Step {
         (unknown.partition.name, s.version) = (OFFSETS_TOPIC.into(), Some(BY_NAME));
         s.gets("an internal topic", unknown.produce_one("k"), ErrorCode::INVALID_TOPIC_EXCEPTION).await?;
         s.gets("an internal topic", unknown.delete_records(0), ErrorCode::INVALID_TOPIC_EXCEPTION).await?;
+        if let Ok(count) = s.drawn::<i32>("offsets.topic.num.partitions") {
+            let (step, code) =
+                ("a partition that an internal topic lacks", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            (unknown.partition.index, s.version) = (count, Some(BY_NAME));
+            s.gets(step, unknown.produce_one("k"), code).await?;
+            s.gets(step, unknown.delete_records(0), code).await?;
+        }
     }
     let session_id = s.ok("a new session", FetchRequest { session_epoch: 0, ..s.fetch(0) }).await?.session_id;
     if session_id != 0 && s.has_session_slots() {
