@@ -71,6 +71,7 @@ mod reused_names;
 mod revocations;
 mod rewrites;
 mod roles;
+mod rolled_partitions;
 mod script;
 mod segment_bounds;
 mod session_transitions;
@@ -158,6 +159,7 @@ impl Scripted for Kafka {
         RECORDS => indexes::{sparse_indexes};
         RECORDS => response_fields::{fetch_fields, replica_ids};
         RECORDS => segment_bounds::{stable_segments};
+        RECORDS => rolled_partitions::{closed_partitions, pipelined_rolls};
         RECORDS => throttling::{throttled_producer, throttled_consumer};
         CLEANUP => segment_bounds::{earlier_batches, zero_timestamp, joined_segments};
         CLEANUP => segment_bounds::{young_duplicates, emptied_batches, reopened_segment};
