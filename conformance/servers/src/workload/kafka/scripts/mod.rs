@@ -138,7 +138,7 @@ impl Scripted for Kafka {
         RECORDS => recorded::{recorded_records};
         TOPICS => recorded::{recorded_topics};
         RECORDS => fetches::{session_partitions, large_responses, redirections};
-        RECORDS => purgatory::{waiting_retries, closed_segment, trickling_writes};
+        RECORDS => purgatory::{waiting_retries, closed_segment, trickling_writes, concurrent_fetches};
         RECORDS => records::{versions, leader_epochs, fetch_limits, fetch_session, validation, sequences};
         RECORDS => records::{invalid_writes, special_offsets};
         RECORDS => several::{several_partitions};

@@ -12,7 +12,7 @@ use super::topics::NO_ROLL_BY_AGE;
 use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sleep_ms, sorted, together};
 
 /// Time for a request to begin its wait, or to end it too early.
 pub(super) const PAUSE_MS: u64 = 80;
@@ -171,12 +171,41 @@ pub(super) async fn closed_segment(s: &mut Script) -> Step {
     s.append(s.produce_one("k"), 0).await?;
     s.ok("no min_bytes", waiting(s, &[1], 0)).await?;
     let (mut consumer, request) = (s.fork(), waiting(s, &[0], 1 << 16));
-    tokio::try_join!(consumer.ok("a segment that closes", request.clone()), async {
+    let (woken, ()) = tokio::try_join!(consumer.read("a segment that closes", request.clone()), async {
         sleep_ms(PAUSE_MS).await;
         s.roll().await?;
         s.attempt.note_wait("a fetch whose segment has closed".to_owned())
     })?;
-    s.ok("a closed segment", request).await.map(drop)
+    let found = [woken, s.read("a closed segment", request).await?];
+    let found = found.map(|data| whole_batches(&data).next().map(|it| it.header().base_offset));
+    same("the first batch of a segment that closes, and of a closed one", found, [Some(0); 2])
+}
+
+/// Fetches wait on one partition together, each for its own `min_bytes`. One that times out, is given up
+/// or has enough leaves the others waiting.
+pub(super) async fn concurrent_fetches(s: &mut Script) -> Step {
+    let node = s.client.any_node();
+    s.create_replicas(&[node], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    let (size, mut waits) = (batch_of("k", &[0]).len(), Vec::new());
+    for count in [2, 1, 3] {
+        let (mut consumer, request) = (s.fork(), waiting(s, &[1], (count * size) as i32));
+        waits.push(async move {
+            let found = whole_batches(&consumer.read("a wait among others", request).await?).count();
+            same("the batches of a fetch that waits among others", found.min(count), count)
+        });
+    }
+    let (brief, pause_ms) = (waiting(s, &[1], 1), PAUSE_MS as i32);
+    tokio::try_join!(together(waits), async {
+        s.ok("a wait that times out", FetchRequest { max_wait_ms: pause_ms, ..brief.clone() }).await?;
+        s.once(node, brief, pause_ms).await?;
+        for offset in 1..4 {
+            sleep_ms(PAUSE_MS).await;
+            s.append(s.produce_one("k"), offset).await?;
+        }
+        s.attempt.note_wait("fetches that have waited together".to_owned())
+    })
+    .map(drop)
 }
 
 /// Writes that stay below `min_bytes` neither end a fetch's wait nor renew it.
