@@ -5,13 +5,14 @@ use highwater_core::batch::Codec;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::FetchRequest;
 
+use super::cleaner_passes::header_at;
 use super::cleanup::SEGMENTS;
 use super::records::{batch_from, batch_of, compressed};
 use super::script::{LONG_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 
 /// The start moves record by record. There is one replica, since a follower of Kafka 4.3.1 may stop within a batch.
 pub(super) async fn trimmed_batches(s: &mut Script) -> Step {
@@ -138,6 +139,44 @@ pub(super) async fn copied_start(s: &mut Script) -> Step {
         for (is_committed, keys) in [(false, "aborted aborted a"), (true, "a")] {
             same("a copy's keys", s.keys_from(2, 1, is_committed).await?.as_str(), keys)?;
         }
+    }
+    Ok(())
+}
+
+/// A consumer has read all of an epoch whose records are then deleted. It is not told to truncate, not by a
+/// new replica that never had that epoch either.
+pub(super) async fn deleted_epochs(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let &[first, .., last] = &nodes[..] else { return Err(End::NotDrawn("two brokers")) };
+    s.create_replicas(&[first], &[]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    s.move_to(&[last]).await?;
+    s.append(s.produce_one("k"), 1).await?;
+    let epoch = delete_epoch(s, 1).await?;
+    s.move_to(&[first]).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        check_deleted_epoch(s, epoch, 1).await?;
+    }
+    delete_epoch(s, 2).await.map(drop)
+}
+
+/// Deletes the records before this offset, at which an epoch ends. Returns that epoch.
+async fn delete_epoch(s: &mut Script, end: i64) -> Step<i32> {
+    eventually!(s, "the end offset", s.offset(LATEST).await?.min(end), end);
+    let epoch = header_at(s, end - 1).await?.map_or(-1, |it| it.leader_epoch);
+    s.ok("an epoch's records", s.delete_records(end)).await?;
+    check_deleted_epoch(s, epoch, end).await.map(|()| epoch)
+}
+
+async fn check_deleted_epoch(s: &mut Script, epoch: i32, end: i64) -> Step {
+    let found = s.ok("a deleted epoch", s.end_of(epoch, -1)).await?;
+    same("a deleted epoch and its end", (found.leader_epoch, found.end_offset), (epoch, end))?;
+    for (offset, expected) in [(end, (-1, -1)), (end + 1, (epoch, end))] {
+        let mut request = s.fetch(offset);
+        request.topics[0].partitions[0].last_fetched_epoch = epoch;
+        let found = s.read("a deleted epoch", request).await?.diverging_epoch;
+        same("the diverging epoch after a deleted one", (found.epoch, found.end_offset), expected)?;
     }
     Ok(())
 }

@@ -171,7 +171,7 @@ impl Scripted for Kafka {
         CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog};
         CLEANUP => cleaner_passes::{delete_horizons, expired_markers, compacted_tail};
         CLEANUP => cleaner_passes::{open_compaction, compacted_epochs};
-        CLEANUP => log_starts::{copied_start, active_aborts, closed_aborts};
+        CLEANUP => log_starts::{copied_start, deleted_epochs, active_aborts, closed_aborts};
         CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log, checkpointed_start};
         CLEANUP => cleanup::{dirty_ratio, overdue_segment, both_policies};
         CLEANUP => cleanup::{segment_age, compaction_deadline};
