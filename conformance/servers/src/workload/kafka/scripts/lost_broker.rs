@@ -1,5 +1,7 @@
 //! Scripts about partitions while one of their brokers is down, and after it has returned.
 
+use std::time::Duration;
+
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
 use highwater_wire::messages::alter_partition_reassignments::request::{
@@ -11,6 +13,7 @@ use highwater_wire::messages::{
     ProduceRequest,
 };
 use highwater_wire::{ErrorCode, Str};
+use tokio::time::{Instant, sleep_until};
 
 use super::requests::Request;
 use super::script::{LONG_MS, Script, needs, same_code};
@@ -28,6 +31,9 @@ type Reassignment = (i32, Vec<i32>, Vec<i32>, Vec<i32>);
 
 /// Time for a controller to elect wrongly.
 const ELECTION_MS: u64 = 300;
+
+/// The default of `replica.high.watermark.checkpoint.interval.ms`. No seed draws a longer one.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Script {
     /// Gives each broker a partition with this many replicas, of which it is the first, and with one record.
@@ -274,10 +280,14 @@ pub(super) async fn fenced_placement(s: &mut Script) -> Step {
 }
 
 /// A broker that has crashed may have lost records. So it is no eligible leader once it returns, and must catch up first (KIP-966).
+/// Until then it serves consumers up to the high watermark in its checkpoint.
 pub(super) async fn crashed_replica(s: &mut Script) -> Step {
     needs(s.client.shared.support().eligible_leaders, "eligible leader replicas")?;
     s.attempt.roles()?;
     s.create_ring(2, &[(MIN_ISR, "2")]).await?;
+    let checkpointed = Instant::now() + CHECKPOINT_INTERVAL;
+    s.await_stage(Stage::Quiet).await?;
+    sleep_until(checkpointed).await;
     let ([_, next, _], lost) = (s.await_loss().await?, s.attempt.lost()?);
     let leader = s.client.node_of(next);
     eventually!(s, "the leader and the eligible replicas", s.candidates().await?, (leader, vec![lost]));
@@ -315,7 +325,9 @@ pub(super) async fn crashed_replica(s: &mut Script) -> Step {
         "whether a crashed replica leads or is eligible",
         leader == Some(lost) || eligible.contains(&lost),
         false,
-    )
+    )?;
+    s.node = Some(lost);
+    same("the records of a crashed replica that no leader hears", s.keys(false).await?.as_str(), "k")
 }
 
 /// A starting broker responds only once it knows what has happened in its absence.
