@@ -5,8 +5,9 @@ use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_wire::messages::{FetchRequest, ProduceRequest};
 
 use super::cleanup::{COMPACT, SEGMENTS};
-use super::records::{batch_from, batch_of, compressed, decode};
-use super::script::{HOUR_MS, Script};
+use super::records::{FILLER, batch_from, batch_of, compressed, decode};
+use super::script::{HOUR_MS, LONG_MS, Script};
+use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
@@ -123,24 +124,80 @@ pub(super) async fn compacted_times(s: &mut Script) -> Step {
 }
 
 /// A truncation takes a tail out of the time index too. Its records are older than those that replace it.
+/// Those are from the log's first producer, which the former leader must then know.
 pub(super) async fn truncated_times(s: &mut Script) -> Step {
     let (Roles { isolated, spare, .. }, time) = (s.attempt.roles()?, now());
     // After a crash, Kafka may miss a record in a lookup by time.
     s.needs_clean_rejoin()?;
     s.create_replicas(&[isolated, spare], &[(MIN_ISR, "1"), ("index.interval.bytes", "1")]).await?;
     s.append(s.produce(batch_of("k", &[time])), 0).await?;
+    let id = s.producer_id().await?;
+    let replacement = |offset: i64| {
+        batch_from(BatchBuilder::default().producer(id, 0, offset as i32 - 1), "k", &[time + 1 + offset])
+    };
     s.await_isr(&[isolated, spare]).await?;
 
     s.await_stage(Stage::Isolated).await?;
     s.once(isolated, ProduceRequest { acks: 1, ..s.produce(batch_of("lost", &[time + 1; 3])) }, 300).await?;
     s.await_takeover().await?;
     for offset in 1..4 {
-        s.append(s.produce(batch_of("k", &[time + 1 + offset])), offset).await?;
+        s.append(s.produce(replacement(offset)), offset).await?;
     }
 
     s.await_stage(Stage::Rejoined).await?;
     s.move_to(&[isolated, spare]).await?;
-    same("the first record after a truncated tail", s.offset(time + 2).await?, 1)
+    same("the first record after a truncated tail", s.offset(time + 2).await?, 1)?;
+    s.append(s.produce(replacement(3)), 3).await
+}
+
+/// A truncation takes an abort marker out of a closed segment's transaction index, also on the disk. The
+/// transaction is open again from its first offset, which only a snapshot has, and commits after the restart.
+pub(super) async fn truncated_abort(s: &mut Script) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
+    let (mut producer, replicas) = (Producer::new(s, false, LONG_MS).await?, [isolated, spare]);
+    s.create_segmented_on(Some(&replicas), &[(MIN_ISR, "1")]).await?;
+    for key in ["deleted", "a"] {
+        producer.write(s, key).await?;
+    }
+    s.append(s.produce_one("b"), 2).await?;
+    s.ok("the first record of a transaction", s.delete_records(1)).await?;
+    s.await_isr(&replicas).await?;
+
+    s.await_stage(Stage::Isolated).await?;
+    s.once(isolated, s.abort_marker((producer.id, producer.epoch), 0), 300).await?;
+    for _ in 0..2 {
+        s.once(isolated, ProduceRequest { acks: 1, ..s.produce_one("lost") }, 300).await?;
+    }
+    s.await_takeover().await?;
+    s.append(s.produce_one(FILLER), 3).await?;
+
+    s.await_stage(Stage::Rejoined).await?;
+    s.move_to(&replicas).await?;
+    // After a crash, Kafka 4.3.1 may rebuild its snapshots from the records that are left.
+    if !s.client.shared.context.has_crashes {
+        check_first_offset(s, &producer).await?;
+    }
+    // A later segment gets a transaction index too.
+    let mut other = s.other("aborted");
+    let mut aborted = Producer::newest(&mut other).await?;
+    aborted.write(&mut other, "aborted").await?;
+    aborted.end(&mut other, false).await?;
+    other.await_state("CompleteAbort").await?;
+    s.roll().await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.move_to(&replicas).await?;
+    if s.stops_cleanly(isolated) {
+        check_first_offset(s, &producer).await?;
+    }
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    same("the committed keys after a truncated abort", s.keys_from(1, 1 << 20, true).await?.as_str(), "a b")
+}
+
+async fn check_first_offset(s: &mut Script, producer: &Producer) -> Step {
+    let found = s.producer_state(producer.id).await?.map(|it| it.current_txn_start_offset);
+    same("the start of an open transaction whose first record is deleted", found, Some(0))
 }
 
 /// Both indexes of the active segment go on growing after a restart, so each still fills. Equal times add no time entries.

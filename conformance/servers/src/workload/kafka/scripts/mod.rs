@@ -205,7 +205,7 @@ impl Scripted for Kafka {
         REPLICAS => adding_replicas::{frozen_watermark, low_watermarks, repeated_move};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};
         REPLICAS => logs::{marker_tail, large_tail};
-        REPLICAS => indexes::{truncated_times};
+        REPLICAS => indexes::{truncated_times, truncated_abort};
         REPLICAS => producer_snapshots::{truncated_producer};
         REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};
         REPLICAS => isr::{produce_timeouts, bumped_epoch, handover, deposed_leader, partial_move};
