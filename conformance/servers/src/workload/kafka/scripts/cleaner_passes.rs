@@ -1,6 +1,6 @@
 //! Scripts about what one pass of the cleaner leaves to the next: delete horizons, markers and the first dirty offset.
 
-use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::kafka::{LATEST, MAX_TIMESTAMP, Record};
 use highwater_core::batch::{BatchBuilder, BatchHeader, Codec};
 use tokio::time::Instant;
 
@@ -59,12 +59,74 @@ pub(super) async fn delete_horizons(s: &mut Script) -> Step {
     same("a rewritten batch's offsets, codec and delete horizon", found, Some((0..3, Codec::Gzip, first)))
 }
 
+/// Each batch's keys (capitals for tombstones), how many a pass leaves, and whether it sets a delete horizon.
+/// The first batch is in a transaction, and the second is idempotent and compressed.
+const REWRITTEN: [(&str, i32, bool); 6] = [
+    ("A b", 2, true),
+    ("c d e", 2, false),
+    ("f g", 2, false),
+    ("H i", 1, false),
+    ("j K", 2, true),
+    ("c h x x", 3, false),
+];
+
+/// What no pass may change in a header.
+fn identity(it: BatchHeader) -> (i64, i64, i32, i16, i64, i16, i32) {
+    let (end, attributes) = (it.end_offset(), it.attributes & !DELETE_HORIZON);
+    (it.base_offset, end, it.leader_epoch, attributes, it.producer_id, it.producer_epoch, it.base_sequence)
+}
+
+/// A pass changes nothing but what it removes, and gives a delete horizon only to a batch that keeps a
+/// tombstone. The largest timestamp is in the first segment, where a lookup finds it also after a restart.
+pub(super) async fn rewritten_batches(s: &mut Script) -> Step {
+    let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
+    s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &[COMPACT[1]]).await?;
+    s.ok("a partition", producer.add(s)).await?;
+    let (id, newest, mut batches) = (s.producer_id().await?, now() + HOUR_MS / 2, Vec::new());
+    for (place, (keys, count, has_horizon)) in (0_i64..).zip(REWRITTEN) {
+        let (mut batch, codec) = match place {
+            0 => (producer.next_batch(s), Codec::None),
+            1 => (BatchBuilder::default().producer(id, 1, 0), Codec::Lz4),
+            _ => (BatchBuilder::default(), Codec::None),
+        };
+        // 64 is the least timestamp delta that takes two bytes.
+        for (time, key) in (newest - 64 - 1000 * place..).step_by(64).zip(keys.split(' ')) {
+            let own = key.to_lowercase();
+            batch.record(time, Some(own.as_bytes()), (own == key).then_some(b"v"));
+        }
+        let batch = compressed(batch.build(), codec);
+        let request = if place == 0 { producer.write_of(s, batch) } else { s.produce(batch) };
+        let offset = s.ok("a batch", request).await?.base_offset;
+        batches.push((offset, header_at(s, offset).await?.map(|it| (identity(it), count, has_horizon))));
+    }
+    producer.end(s, true).await?;
+    s.await_stable().await?;
+    s.roll().await?;
+    let all = s.keyed_records(0, 1 << 20, true).await?;
+    let is_last = |it: &&Record| !all.iter().any(|later| later.key == it.key && later.offset > it.offset);
+    let left = Vec::from_iter(all.iter().filter(is_last).cloned());
+    s.ok("another policy", s.alter(SET, COMPACT[0].0, COMPACT[0].1)).await?;
+    for stage in [Stage::Rejoined, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(s, "the records after a pass", &s.keyed_records(0, 1 << 20, true).await?, &left);
+        for (offset, expected) in &batches {
+            let found =
+                header_at(s, *offset).await?.map(|it| (identity(it), it.count, horizon(it).is_some()));
+            same("a batch's header after a pass, and whether it has a delete horizon", &found, expected)?;
+        }
+        same("the newest record in a compacted log", s.offset(MAX_TIMESTAMP).await?, 1)?;
+    }
+    Ok(())
+}
+
 /// The markers of transactions without records expire. A batch stays of one that alone has its producer's epoch.
 pub(super) async fn expired_markers(s: &mut Script) -> Step {
     let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
     s.create_segmented_on(Some(&nodes[..1]), &[COMPACT[0], COMPACT[1], ("delete.retention.ms", "1")]).await?;
     let (fenced, mut last) = (s.producer_id().await?, 0);
-    s.ok("a marker", s.abort_marker((fenced, 3), 0)).await?;
+    for epoch in [2, 3] {
+        s.ok("a marker", s.abort_marker((fenced, epoch), 0)).await?;
+    }
     for is_commit in [true, false, true] {
         last = producer.write(s, "a").await?;
         producer.end(s, is_commit).await?;
@@ -80,7 +142,7 @@ pub(super) async fn expired_markers(s: &mut Script) -> Step {
             "the first batch after expired markers",
             {
                 s.roll_again(began).await?;
-                header_at(s, 1).await?.map(|it| it.base_offset)
+                header_at(s, 2).await?.map(|it| it.base_offset)
             },
             Some(last)
         );

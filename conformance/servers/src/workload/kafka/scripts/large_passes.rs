@@ -6,7 +6,7 @@ use highwater_core::batch::{BatchBuilder, Codec};
 
 use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
 use super::indexes::check_indexes;
-use super::records::{FILLER, compressed, decode};
+use super::records::{FILLER, batch_of, compressed, decode};
 use super::script::{HOUR_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
@@ -101,17 +101,20 @@ async fn values(s: &mut Script) -> Step<Vec<(i64, String)>> {
 }
 
 /// More keys than the offset map holds are written, and most are then replaced or deleted. Each pass goes on where the map of the
-/// last one filled, and no tombstone expires before it was mapped.
+/// last one filled, and no tombstone expires before it was mapped. A transaction that the first pass does not
+/// reach stays aborted, although its segment is replaced.
 pub(super) async fn full_map(s: &mut Script) -> Step {
     s.needs_setting(RETENTION_INTERVAL)?;
     let keys = s.drawn::<usize>(DEDUPE_BYTES)? / BYTES_PER_KEY;
+    let mut aborted = Producer::newest(s).await?;
     create(s, &[("delete.retention.ms", "0")]).await?;
-    let (base, mut last) = (now() - 5 * HOUR_MS, BTreeMap::new());
+    // The second segment is young enough to take the marker.
+    let (second, mut last) = (now() - HOUR_MS / 2, BTreeMap::new());
     let again = (0..keys).filter(|key| key % 97 != 0).map(|key| (key, key % 5 != 0));
     let all = Vec::from_iter((0..keys).map(|key| (key, true)).chain(again));
     for (place, records) in all.chunks(KEYS_PER_BATCH).enumerate() {
         let (mut batch, first) = (BatchBuilder::default(), (place * KEYS_PER_BATCH) as i64);
-        let time = base + if place < 4 { 0 } else { 2 * HOUR_MS };
+        let time = second - if place < 4 { 2 * HOUR_MS } else { 0 };
         for (offset, (key, has_value)) in (first..).zip(records) {
             batch.record(time, Some(key.to_string().as_bytes()), has_value.then_some(b"v"));
             last.insert(key, has_value.then_some(offset));
@@ -119,7 +122,11 @@ pub(super) async fn full_map(s: &mut Script) -> Step {
         let codec = s.client.rng.choice([Codec::None, Codec::Lz4]).unwrap_or(Codec::None);
         s.append(s.produce(compressed(batch.build(), codec)), first).await?;
     }
-    s.ok("a batch that is too late for the segment", s.produce_one(FILLER)).await?;
+    aborted.write(s, "0").await?;
+    aborted.end(s, false).await?;
+    s.await_stable().await?;
+    let late = batch_of(FILLER, &[second + HOUR_MS + 1]);
+    s.ok("a batch that is too late for the segment", s.produce(late)).await?;
     s.ok("another policy", s.alter(SET, COMPACT[0].0, COMPACT[0].1)).await?;
     let left = sorted(last.into_iter().filter_map(|(key, offset)| Some((offset?, key.to_string()))));
 

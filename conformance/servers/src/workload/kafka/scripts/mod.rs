@@ -170,7 +170,7 @@ impl Scripted for Kafka {
         CLEANUP => reused_names::{reused_names};
         CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog};
         CLEANUP => cleaner_passes::{delete_horizons, expired_markers, compacted_tail};
-        CLEANUP => cleaner_passes::{open_compaction, compacted_epochs};
+        CLEANUP => cleaner_passes::{open_compaction, compacted_epochs, rewritten_batches};
         CLEANUP => log_starts::{copied_start, deleted_epochs, active_aborts, closed_aborts};
         CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log, checkpointed_start};
         CLEANUP => cleanup::{dirty_ratio, overdue_segment, both_policies};

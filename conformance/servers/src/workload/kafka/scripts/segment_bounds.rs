@@ -80,9 +80,11 @@ async fn compact_once(s: &mut Script, ages: &[i64], retention_ms: i64) -> Step {
 }
 
 /// The cleaner joins segments that fit into `segment.bytes`, even if they lose no record, and they then
-/// expire together. It does not join those whose time indexes would exceed `segment.index.bytes`.
+/// expire together. It does not join those whose time or offset indexes would exceed `segment.index.bytes`.
 pub(super) async fn joined_segments(s: &mut Script) -> Step {
     let (mut indexed, bytes) = (s.other("indexed"), (3 * batch_of("k", &[0]).len()).to_string());
+    let mut level = s.other("offsets");
+    let config = [COMPACT[1], LARGE, ("index.interval.bytes", "1"), ("segment.index.bytes", "48")];
     let by_size = async {
         create(s, &[COMPACT[1], (SEGMENTS.0, &bytes)]).await?;
         // Each gap in time begins a segment. Only the second and the third fit into one.
@@ -90,14 +92,20 @@ pub(super) async fn joined_segments(s: &mut Script) -> Step {
         s.await_start("the log start at an old segment that was joined with a younger one", 2).await
     };
     let by_index = async {
-        let config = [COMPACT[1], LARGE, ("index.interval.bytes", "1"), ("segment.index.bytes", "48")];
         create(&mut indexed, &config).await?;
         // Four batches fill a time index.
         let ages = [9, 9, 9, 9, 1, 1, 1, 1, 1].map(|hours| hours * HOUR_MS);
         compact_once(&mut indexed, &ages, 5 * HOUR_MS).await?;
         indexed.await_start("the log start after segments with full indexes were compacted", 4).await
     };
-    tokio::try_join!(by_size, by_index).map(drop)
+    let by_offsets = async {
+        create(&mut level, &config).await?;
+        // The records of a segment have one timestamp, so only its offset index grows.
+        let ages = (0..).zip([8, 8, 8, 8, 8, 2, 2, 2, 2, 0]).map(|(offset, age)| age * SEGMENT_MS + offset);
+        compact_once(&mut level, &Vec::from_iter(ages), 5 * SEGMENT_MS).await?;
+        level.await_start("the log start after segments with long offset indexes were compacted", 5).await
+    };
+    tokio::try_join!(by_size, by_index, by_offsets).map(drop)
 }
 
 /// `max.compaction.lag.ms` counts from the first dirty batch. Old records that are clean do not make a pass
