@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP};
 use highwater_conformance_history::operation::Node;
 use highwater_core::batch::BatchBuilder;
+use highwater_net::simulation;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{CreateTopicsRequest, ProduceRequest};
 use tokio::time::{Instant, sleep};
@@ -328,7 +329,13 @@ pub(super) async fn retained_producer(s: &mut Script) -> Step {
     s.await_start("the log start at a segment without timestamps", 2).await?;
     s.append(s.produce(from(1, 0)), 0).await?;
     s.gets("a gap", s.produce(from(1, 3)), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER).await?;
-    s.gets("an older epoch", s.produce(from(0, 2)), ErrorCode::INVALID_PRODUCER_EPOCH).await.map(drop)
+    s.gets("an older epoch", s.produce(from(0, 2)), ErrorCode::INVALID_PRODUCER_EPOCH).await?;
+    // A simulated file has no age.
+    if !simulation::is_active() {
+        s.ok("retention.ms", s.alter(SET, "retention.ms", "1")).await?;
+        eventually!(s, "whether a segment without timestamps expires", s.offset(EARLIEST).await? > 2, true);
+    }
+    Ok(())
 }
 
 /// A leader that is cut off takes records that it will truncate. They must not supersede or push out a committed one.
