@@ -168,9 +168,13 @@ impl Log {
     async fn check_epochs(&self, s: &mut Script, epochs: &Epochs) -> Step {
         let current = s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
         for epoch in (0..current).rev().take(LOOKUPS) {
-            let Some((last, _)) = epochs.iter().rfind(|it| it.0 <= epoch) else { break };
             let end = epochs.iter().find(|it| it.0 > epoch).map_or(self.model.end(), |it| it.1);
             let found = s.ok("an epoch", s.end_of(epoch, -1)).await?;
+            let Some((last, _)) = epochs.iter().rfind(|it| it.0 <= epoch) else {
+                let step = "whether an epoch before the log start gives a later one, and its end";
+                same(step, (found.leader_epoch > epoch, found.end_offset), (false, self.model.start))?;
+                continue;
+            };
             same(
                 "the last epoch with records, and its end",
                 (found.leader_epoch, found.end_offset),
