@@ -116,20 +116,34 @@ pub(super) async fn closing_sessions(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// The leader looks for empty containers while a new child of one is uncommitted.
+/// The leader looks for empty containers while a new child of one is uncommitted, and so is an ephemeral
+/// znode in the place of another.
 pub(super) async fn refilled_container(s: &mut Script) -> Step {
     if !s.has_ttl {
         return Err(End::NotDrawn("extendedTypesEnabled"));
     }
     s.attempt.await_stage(Stage::Rejoined).await?;
     let mut client = s.begin().await?;
-    let [container, first, next] = ["a", "a/first", "a/next"].map(|name| s.path(name));
+    let [replaced, next] = ["b", "a/next"].map(|name| s.path(name));
     let _rule = s.attempt.add_rule(&format!("delay 600ms all PROPOSAL path={next}"))?;
-    let emptied = multi([create_as(&container, Container), create(&first), delete(&first)]);
-    client.gets("a container", emptied, "Ok Ok Ok").await?;
-    let is_created = client.ask("a child", create(&next)).await?.is_ok();
+    for container in [&s.path("a"), &replaced] {
+        let first = format!("{container}/first");
+        let emptied = multi([create_as(container, Container), create(&first), delete(&first)]);
+        client.gets("a container", emptied, "Ok Ok Ok").await?;
+    }
+    client.post(vec![create(&next), multi([delete(&replaced), create_as(&replaced, Ephemeral)])]).await?;
+    let is_created = client.next_response().await?.is_ok();
+    let is_replaced = match client.next_response().await? {
+        Ok(Response::Multi(it)) => it.results.first() == Some(&OpResult::Delete),
+        _ => false,
+    };
     client.ok("a barrier", set(&s.root)).await?;
-    same("whether a container's new child exists", client.stat(&next).await?.is_some(), is_created)
+    same("whether a container's new child exists", client.stat(&next).await?.is_some(), is_created)?;
+    same(
+        "whether a znode in a container's place exists",
+        client.stat(&replaced).await?.is_some(),
+        is_replaced,
+    )
 }
 
 /// Multis use a container while its deletion is uncommitted. Each takes effect wholly or not at all.
