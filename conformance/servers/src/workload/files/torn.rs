@@ -22,14 +22,36 @@ const SNAPSHOT_MAGIC: &[u8] = b"ZKSN\0\0\0\x02";
 const TRANSACTION_HEADER: usize = 12;
 const END_OF_RECORD: u8 = b'B';
 
+/// A disk may write blocks of this size in any order.
+const BLOCK: usize = 4096;
+
 /// Returns how many logs were torn.
 pub(in crate::workload) fn tear(files: &dyn Files, rng: &mut Rng) -> io::Result<usize> {
+    extend_logs(files, |name, log| {
+        if base_offset(name).is_some() { torn_batch(log, rng) } else { torn_transaction(log, rng) }
+    })
+}
+
+/// Leaves zeros behind ZooKeeper's log, and a whole transaction in the next block, as if only that block of
+/// an append had reached the disk. Returns the number of such logs.
+pub(in crate::workload) fn skip_zookeeper_block(files: &dyn Files) -> io::Result<usize> {
+    extend_logs(files, |_, log| {
+        let (end, entry) = last_transaction(log)?;
+        let zeros = vec![0; (end + entry.len()).next_multiple_of(BLOCK) - end];
+        Some((end, [&zeros[..], entry].concat()))
+    })
+}
+
+/// Given the name and bytes of a log's last file, `tear` says where to write what.
+fn extend_logs(
+    files: &dyn Files,
+    mut tear: impl FnMut(&str, &[u8]) -> Option<(usize, Vec<u8>)>,
+) -> io::Result<usize> {
     let mut count = 0;
     for (folder, names) in folders_with(files, |name| place(name).is_some()) {
         let Some(name) = names.iter().max_by_key(|name| place(name)) else { continue };
         let path = join(&folder, name);
-        let tear = if base_offset(name).is_some() { torn_batch } else { torn_transaction };
-        if let Some((position, torn)) = files.read(&path)?.and_then(|bytes| tear(&bytes, rng)) {
+        if let Some((position, torn)) = files.read(&path)?.and_then(|bytes| tear(name, &bytes)) {
             files.write(&path, position as u64, &torn)?;
             count += 1;
         }
@@ -82,6 +104,12 @@ fn torn_batch(segment: &[u8], rng: &mut Rng) -> Option<(usize, Vec<u8>)> {
 
 /// The start of the next transaction of a log, with its whole length, and its position. The rest of the file is zeros.
 fn torn_transaction(log: &[u8], rng: &mut Rng) -> Option<(usize, Vec<u8>)> {
+    let (end, entry) = last_transaction(log)?;
+    Some((end, entry[..rng.usize(TRANSACTION_HEADER..entry.len())].to_vec()))
+}
+
+/// Where a log ends, and its last entry.
+fn last_transaction(log: &[u8]) -> Option<(usize, &[u8])> {
     let (mut end, mut last) = (Some(ZOOKEEPER_HEADER).filter(|_| log.starts_with(ZOOKEEPER_MAGIC))?, None);
     while let Some(header) =
         log.get(end..end + TRANSACTION_HEADER).filter(|header| header.iter().any(|byte| *byte != 0))
@@ -90,7 +118,7 @@ fn torn_transaction(log: &[u8], rng: &mut Rng) -> Option<(usize, Vec<u8>)> {
         last = Some(log.get(end..end + size).filter(|entry| entry.ends_with(&[END_OF_RECORD]))?);
         end += size;
     }
-    last.map(|entry| (end, entry[..rng.usize(TRANSACTION_HEADER..entry.len())].to_vec()))
+    last.map(|entry| (end, entry))
 }
 
 #[cfg(test)]
