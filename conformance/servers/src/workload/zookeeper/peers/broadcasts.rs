@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_jute::quorum::packet;
 use highwater_jute::txn::ErrorTxn;
-use highwater_jute::{ErrorCode, OpCode, Transaction, Txn, TxnHeader};
+use highwater_jute::{ErrorCode, Transaction, Txn, TxnHeader};
 use highwater_net::TcpListener;
 use tokio::time::{Instant, sleep};
 
@@ -44,7 +44,7 @@ pub(super) enum Start<'a> {
 
 /// The leader's end of a link.
 pub(super) struct Broadcast {
-    link: Link,
+    pub(super) link: Link,
     pub(super) unsent: Vec<u8>,
     pub(super) proposed: i64,
     committed: i64,
@@ -57,7 +57,12 @@ pub(super) fn established(vote: Vote) -> Vote {
 
 impl Broadcast {
     pub(super) fn new(link: Link, epoch: i64) -> Self {
-        Self { link, unsent: Vec::new(), proposed: epoch << 32, committed: epoch << 32 }
+        Self::after(link, epoch << 32)
+    }
+
+    /// Its proposals go on from this zxid.
+    pub(super) fn after(link: Link, zxid: i64) -> Self {
+        Self { link, unsent: Vec::new(), proposed: zxid, committed: zxid }
     }
 
     pub(super) fn queue(&mut self, kind: i32, zxid: i64) {
@@ -72,13 +77,18 @@ impl Broadcast {
     /// Queues proposals. Failed requests fit any tree.
     pub(super) fn propose(&mut self, count: i64) {
         for zxid in self.proposed + 1..=self.proposed + count {
-            let (session_id, op) = (i64::from(LEADER) << 56, OpCode::Error.number());
-            let header = TxnHeader { session_id, cxid: zxid as i32, zxid, time: 0, op };
-            let (txn, mut data) = (Txn::Error(ErrorTxn { err: ErrorCode::NoNode.number() }), Vec::new());
-            Transaction { header, txn, digest: None }.write(&mut data);
-            write_packet(&mut self.unsent, packet::PROPOSAL, zxid, Some(data));
+            let txn = Txn::Error(ErrorTxn { err: ErrorCode::NoNode.number() });
+            self.propose_for(i64::from(LEADER) << 56, zxid as i32, txn);
         }
-        self.proposed += count;
+    }
+
+    /// Queues the proposal for a session's request.
+    pub(super) fn propose_for(&mut self, session_id: i64, cxid: i32, txn: Txn) {
+        self.proposed += 1;
+        let header = TxnHeader { session_id, cxid, zxid: self.proposed, time: 0, op: txn.op().number() };
+        let mut data = Vec::new();
+        Transaction { header, txn, digest: None }.write(&mut data);
+        write_packet(&mut self.unsent, packet::PROPOSAL, self.proposed, Some(data));
     }
 
     /// Queues the commits up to this zxid.

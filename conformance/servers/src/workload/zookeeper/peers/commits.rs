@@ -2,13 +2,13 @@
 
 use bytes::BufMut;
 use highwater_conformance_history::operation::Node;
-use highwater_jute::OpCode;
-use highwater_jute::quorum::packet;
+use highwater_jute::quorum::{QuorumPacket, packet};
+use highwater_jute::{Id, OpCode, encode};
 
 use super::wire::{Answers, LOOKING, Link, QUIET};
 use super::{LATER_ANSWER, LEADER, Peers, Played, same};
 
-const SESSION_TIMEOUT_MS: i32 = 30_000;
+pub(super) const SESSION_TIMEOUT_MS: i32 = 30_000;
 
 /// The learners of an epoch. Its quorum needs each follower.
 pub(super) struct Learners {
@@ -26,10 +26,26 @@ fn create_session(session: i64) -> Vec<u8> {
 }
 
 impl Peers {
-    /// Makes the leader propose something. `number` tells the sessions of an epoch apart.
+    /// `number` tells the sessions of an epoch apart.
+    pub(super) fn session_id(&self, number: i64) -> i64 {
+        (i64::from(LEADER) << 56) + (self.accepted.end() << 32) + number
+    }
+
+    /// Makes the leader propose something.
     pub(super) async fn request_session(&self, link: &mut Link, number: i64) -> Played {
-        let session = (i64::from(LEADER) << 56) + (self.accepted.end() << 32) + number;
-        link.send(packet::REQUEST, -1, Some(create_session(session))).await
+        link.send(packet::REQUEST, -1, Some(create_session(self.session_id(number)))).await
+    }
+
+    /// A packet has no length in front, and may be split within any field, also among its identities.
+    pub(super) async fn request_in_pieces(&mut self) -> Played {
+        let (_, mut links) = self.establish().await?;
+        let auth = [("ip", "127.0.0.1"), ("digest", "alice:hash")]
+            .map(|(scheme, id)| Id { scheme: scheme.to_owned(), id: id.to_owned() });
+        let data = Some(create_session(self.session_id(1)));
+        let request = QuorumPacket { kind: packet::REQUEST, zxid: -1, data, auth: Some(auth.into()) };
+        let (_, link) = &mut links[0];
+        link.send_in_pieces(&encode(&request), 3).await?;
+        link.skip_to("PROPOSAL", packet::PROPOSAL, 0).await.map(drop)
     }
 
     /// All acknowledge one proposal, and all but [`LEADER`] the next. Neither an observer makes up for it, nor a repeated ACK, nor

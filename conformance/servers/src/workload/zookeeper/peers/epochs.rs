@@ -231,6 +231,20 @@ impl Peers {
         Ok((own, links))
     }
 
+    /// Elects the server, and a bare quorum that has its history establishes its epoch.
+    pub(super) async fn establish(&mut self) -> Played<(Vote, Vec<(Node, Link)>)> {
+        let (own, mut links) = self.begin_synchronisation(|own| (own.epoch, own.zxid)).await?;
+        let epoch = *self.accepted.end();
+        for (_, link) in &mut links {
+            link.skip_synchronisation().await?;
+            link.send(packet::ACK, epoch << 32, None).await?;
+        }
+        for (_, link) in &mut links {
+            link.begin_serving(epoch).await?;
+        }
+        Ok((own, links))
+    }
+
     /// An empty learner joins. Returns its link, if a snapshot follows.
     async fn begin_snapshot(&mut self, peer: Node) -> Played<Option<Link>> {
         let mut link = self.join(peer, 0, 0).await?;

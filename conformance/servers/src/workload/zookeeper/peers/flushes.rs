@@ -23,10 +23,10 @@ const COUNTS_FLUSHED: Requirement =
     ("zab/broadcast/4", "that a leader counts itself only for transactions that it has flushed");
 
 /// Only whole blocks are lost, and so many transactions fill more than one.
-const COUNT: i64 = 160;
+pub(super) const COUNT: i64 = 160;
 
 /// The least epoch and zxid of the server's later votes.
-type Promise = (i64, i64);
+pub(super) type Promise = (i64, i64);
 
 fn disk_for(nemesis: &Nemesis<'_, Op>, held: Held) -> Option<Disk<Op>> {
     if held.has_errors() { nemesis.failing_disk(SERVER) } else { nemesis.disk(SERVER) }.ok()
@@ -56,6 +56,7 @@ impl Peers {
         self.require_epoch_kept(nemesis, Held::All).await?;
         self.require_history_kept(nemesis, Held::Logs, COUNT).await?;
         self.require_history_kept(nemesis, Held::All, 0).await?;
+        self.interrupt_synchronisations(nemesis).await?;
         for held in [Held::All, Held::LogsAfterFirst] {
             self.require_proposals_kept(nemesis, held, client_address).await?;
         }
@@ -202,7 +203,7 @@ impl Peers {
         Ok(early.map(|(promise, _)| promise))
     }
 
-    async fn require_kept(
+    pub(super) async fn require_kept(
         &mut self,
         nemesis: &mut Nemesis<'_, Op>,
         (requirement, deed): (Requirement, &str),

@@ -8,7 +8,9 @@ mod commits;
 mod epoch_files;
 mod epochs;
 mod flushes;
+mod fuzzy_snapshots;
 mod holes;
+mod interruptions;
 mod invalid_packets;
 mod kills;
 mod late_flushes;
@@ -212,7 +214,10 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         {
             record(name, peers.replace_recovered_tail(nemesis, tree.as_deref(), client_address).await?);
         }
+        peers.send_fuzzy_snapshot(nemesis, client_address).await?;
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
+        let step = what("take a request in pieces");
+        nemesis.require(COMMITS_IN_TIME, &step, async || peers.request_in_pieces().await).await?;
         peers.send_invalid_packets(nemesis, client_address).await?;
         peers.try_roles(nemesis, client_address).await?;
         record("played-epoch-files", peers.lose_epoch_files(nemesis).await?);

@@ -6,13 +6,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use highwater_jute::Record;
 use highwater_jute::codec::write_bytes;
 use highwater_jute::quorum::{QuorumPacket, packet};
-use highwater_jute::snapshot::NodeRecord;
+use highwater_jute::snapshot::{AclEntry, NodeRecord, SessionTimeout};
+use highwater_jute::{Record, encode};
 use highwater_net::{TcpListener, TcpStream};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How long a server may take over a packet before the attempt is given up.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -85,13 +85,25 @@ pub(super) fn write_packet(out: &mut Vec<u8>, kind: i32, zxid: i64, data: Option
 
 /// A snapshot without sessions, of the built-in znodes and one with so many bytes.
 pub(super) fn tree(bytes: usize) -> Vec<u8> {
-    let mut out = Vec::new();
-    // The counts of sessions and ACLs.
-    [0, 0].into_iter().for_each(|count| out.put_i32(count));
-    let built_in = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map(|path| (path, 0));
-    for (path, bytes) in built_in.into_iter().chain([("/ballast", bytes)]) {
+    snapshot(Vec::new(), Vec::new(), vec![("/ballast", open_znode(bytes))])
+}
+
+/// A znode with so many bytes, and the ACL that needs no entry in a snapshot.
+fn open_znode(bytes: usize) -> NodeRecord {
+    NodeRecord { data: Some(vec![1; bytes]), acl: -1, ..NodeRecord::default() }
+}
+
+/// A snapshot of the built-in znodes and these, parents first.
+pub(super) fn snapshot(
+    sessions: Vec<SessionTimeout>,
+    acls: Vec<AclEntry>,
+    znodes: Vec<(&str, NodeRecord)>,
+) -> Vec<u8> {
+    let mut out = [encode(&sessions), encode(&acls)].concat();
+    let built_in = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
+    for (path, znode) in built_in.map(|path| (path, open_znode(0))).into_iter().chain(znodes) {
         write_bytes(Some(path.as_bytes()), &mut out);
-        NodeRecord { data: Some(vec![1; bytes]), acl: -1, ..NodeRecord::default() }.write(&mut out);
+        znode.write(&mut out);
     }
     write_bytes(Some(b"/"), &mut out);
     out
@@ -124,17 +136,33 @@ impl Link {
         self.0.write_all(bytes).await.map_err(|error| format!("a quorum connection failed: {}", error.kind()))
     }
 
+    /// Lets the bytes arrive in pieces of this size, as TCP may.
+    pub(super) async fn send_in_pieces(&mut self, bytes: &[u8], size: usize) -> Result<(), String> {
+        for piece in bytes.chunks(size) {
+            sleep(Duration::from_millis(1)).await;
+            self.send_bytes(piece).await?;
+        }
+        Ok(())
+    }
+
     /// `current` is -1 from a learner that had accepted the epoch before.
     pub(super) async fn acknowledge_epoch(&mut self, current: i64, zxid: i64) -> Result<(), String> {
         self.send(packet::ACK_EPOCH, zxid, Some((current as i32).to_be_bytes().into())).await
     }
 
-    async fn read(&mut self) -> io::Result<(i32, i64, Vec<u8>)> {
-        let (kind, zxid) = (self.0.read_i32().await?, self.0.read_i64().await?);
+    async fn read_buffer(&mut self) -> io::Result<Vec<u8>> {
         let mut data = vec![0; usize::try_from(self.0.read_i32().await?).unwrap_or(0).min(DATA_MAX)];
         self.0.read_exact(&mut data).await?;
-        // Only a client's request has identities.
-        self.0.read_i32().await?;
+        Ok(data)
+    }
+
+    async fn read(&mut self) -> io::Result<(i32, i64, Vec<u8>)> {
+        let (kind, zxid) = (self.0.read_i32().await?, self.0.read_i64().await?);
+        let data = self.read_buffer().await?;
+        // A client's request has identities, each with a scheme and an id.
+        for _ in 0..self.0.read_i32().await?.saturating_mul(2) {
+            self.read_buffer().await?;
+        }
         Ok((kind, zxid, data))
     }
 
