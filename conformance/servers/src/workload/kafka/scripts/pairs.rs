@@ -54,6 +54,9 @@ const PARTITIONS: [i32; 4] = [0, 1, 2, 3];
 const COMMITTED: [i32; 2] = [1, 3];
 const PENDING: [i32; 2] = [2, 3];
 
+/// The last version of OffsetFetch without topic ids.
+const FETCH_BY_NAME: i16 = 9;
+
 /// A group, and what its coordinator must have.
 struct Offsets {
     producer: Producer,
@@ -109,14 +112,29 @@ impl Offsets {
         }
     }
 
-    /// Pipelines writes. Returns whether the model knows their outcome.
+    /// Pipelines writes and a stable fetch, which must see them. Returns whether their outcome is known.
     async fn write(&mut self, s: &mut Script, writes: &[(OffsetWrite, &[i32])]) -> Step<bool> {
         let (mut all, mut is_known) = (Vec::new(), true);
         for (write, indexes) in writes {
             all.push(self.submit(s, *write, indexes).await?);
         }
+        let mut fetch = s.fetch_offset(true);
+        fetch.groups[0].topics.iter_mut().flatten().for_each(|it| it.partition_indexes = PARTITIONS.into());
+        let fetch = s.client.send(self.node, fetch, FETCH_BY_NAME).await.map_err(|it| interrupted(s, it))?;
         for sent in all {
             is_known &= matches!(s.code_of(sent).await?, ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND);
+        }
+        s.attempt.note_wait("a pipelined OffsetFetch: no response".to_owned())?;
+        let response = fetch.response(Duration::from_millis(LONG_MS as u64)).await;
+        let found = OffsetFetchRequest::part(response.map_err(|it| interrupted(s, it))?);
+        if is_known && let Some((code @ (ErrorCode::NONE | ErrorCode::UNSTABLE_OFFSET_COMMIT), found)) = found
+        {
+            let stable = self.model.map(|(committed, pending)| committed.filter(|_| pending.is_none()));
+            same(
+                &format!("the offsets in a stable fetch behind {writes:?}, and whether one is unstable"),
+                (Vec::from_iter(found.iter().map(|it| it.1)), code.is_error()),
+                (stable.map(|it| it.unwrap_or(-1)).to_vec(), self.model.iter().any(|it| it.1.is_some())),
+            )?;
         }
         Ok(is_known)
     }
@@ -138,6 +156,10 @@ pub(super) async fn offset_pairs(s: &mut Script) -> Step {
     let node = s.coordinator(GROUP_KEY).await?;
     let mut group = Offsets { producer, node, index, last: 1, model: Default::default() };
     let all = &PARTITIONS[..];
+    // No offset is pending yet.
+    for write in [Commit, OffsetDelete, Commit, GroupDelete].repeat(2) {
+        group.write(s, &[(write, all)]).await?;
+    }
     let writes = [Commit, TxnCommit, OffsetDelete, GroupDelete, CommitMarker, AbortMarker];
     for pair in writes.map(|first| writes.map(|second| [first, second])).concat() {
         // A broker may refuse a write that it cannot overlap, such as a commit behind the group's deletion.
