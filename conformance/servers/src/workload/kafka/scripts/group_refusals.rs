@@ -1,18 +1,24 @@
 //! Scripts about requests to groups that are invalid, or that reach the wrong node.
 
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
-    ConsumerGroupHeartbeatRequest as Heartbeat, JoinGroupRequest, SyncGroupRequest,
+    ConsumerGroupHeartbeatRequest as Heartbeat, JoinGroupRequest, OffsetCommitRequest, SyncGroupRequest,
+    TxnOffsetCommitRequest,
 };
+use highwater_wire::{ErrorCode, Str};
 
 use super::consumer_groups::Consumer;
 use super::group_codes::{INCONSISTENT, NOT_FOUND, UNKNOWN};
 use super::groups::Member;
 use super::requests::Request;
-use super::script::{Script, needs};
+use super::script::{LONG_MS, Script, needs};
+use super::transactions::Producer;
+use crate::application::consumer_protocol;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::scripts::{Stage, Step, same};
+
+/// The longest string of Kafka's protocol, also in flexible versions.
+const STRING_MAX: usize = i16::MAX as usize;
 
 async fn all_refuse<R: Request>(s: &mut Script, step: &str, request: R, code: ErrorCode) -> Step {
     let version = s.version;
@@ -118,8 +124,11 @@ pub(super) async fn wrong_group_coordinator(s: &mut Script) -> Step {
 pub(super) async fn unreadable_subscription(s: &mut Script) -> Step {
     s.create_group(1).await?;
     let mut member = Member::new(s, None);
-    member.join.protocols[0].metadata = vec![0; 3].into();
-    member.join_alone(s).await?;
+    // What it read in the last generation no longer counts.
+    for metadata in [consumer_protocol(&["absent"], None), vec![0; 3].into()] {
+        member.join.protocols[0].metadata = metadata;
+        member.join_alone(s).await?;
+    }
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
         s.gets("an unknown subscription", s.delete_offset(), ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC).await?;
@@ -130,4 +139,57 @@ pub(super) async fn unreadable_subscription(s: &mut Script) -> Step {
     }
     s.ok("the last member", member.leave()).await?;
     s.ok("an empty group", s.delete_offset()).await
+}
+
+/// A name may have 32,767 bytes. A longer one fits no record, so it gets an error or ends the connection.
+pub(super) async fn long_names(s: &mut Script) -> Step {
+    async fn fails<R: Request>(s: &mut Script, field: &str, request: R) -> Step {
+        let step = format!("whether {:?} succeeds with too long {field}", R::API_KEY);
+        for node in s.client.nodes() {
+            let found = s.once(node, request.clone(), LONG_MS).await?;
+            same(&step, matches!(found, Some((ErrorCode::NONE, _))), false)?;
+        }
+        Ok(())
+    }
+    let (longest, long) = (Str::from("n".repeat(STRING_MAX)), || Str::from("n".repeat(STRING_MAX + 1)));
+    s.create_consumer_group(1).await?;
+    let mut classic = s.other_group("classic").await?;
+    let join = || Member::new(&classic, Some("instance")).join;
+    let mut protocol = join();
+    protocol.protocols[0].name = long();
+    for (field, request) in [
+        ("a group id", JoinGroupRequest { group_id: long(), ..join() }),
+        ("an instance id", JoinGroupRequest { group_instance_id: Some(long()), ..join() }),
+        ("a protocol type", JoinGroupRequest { protocol_type: long(), ..join() }),
+        ("a protocol", protocol),
+    ] {
+        fails(s, field, request).await?;
+    }
+    // A member id is somewhat longer than its instance id.
+    let mut member = Member::new(&classic, Some(&"n".repeat(32_000)));
+    member.join.protocols[0].name = longest.clone();
+    member.join_alone(&mut classic).await?;
+    classic.ok("the last member", member.leave()).await?;
+
+    let (mut first, new) = (Consumer::new(s, "first"), Consumer::new(s, "new"));
+    first.join.rack_id = Some(longest);
+    first.beat(s).await?;
+    for (field, request) in [
+        ("a rack", Heartbeat { rack_id: Some(long()), ..new.full() }),
+        ("a topic", Heartbeat { subscribed_topic_names: Some(vec![long()]), ..new.full() }),
+        ("a member id", Heartbeat { member_id: long(), ..new.full() }),
+    ] {
+        fails(s, field, request).await?;
+    }
+    let request = JoinGroupRequest { member_id: long(), ..Member::new(s, None).join };
+    fails(s, "a member id", request).await?;
+    let request = OffsetCommitRequest { group_id: long(), ..s.commit(2, "") };
+    fails(s, "a group id", request).await?;
+    same("the members after names that are too long", s.describe_consumers().await?.members.len(), 1)?;
+
+    let mut producer = Producer::newest(s).await?;
+    s.ok("an offset", producer.commit(s, 2)).await?;
+    let request = TxnOffsetCommitRequest { group_id: long(), ..producer.commit(s, 3) };
+    fails(s, "a group id", request).await?;
+    producer.end(s, false).await.map(drop)
 }

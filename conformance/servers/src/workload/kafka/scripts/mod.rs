@@ -233,6 +233,7 @@ impl Scripted for Kafka {
         GROUPS => pairs::{offset_pairs};
         GROUPS => group_joins::{full_classic_group, repeated_requests, absent_instances};
         GROUPS => group_refusals::{invalid_group_requests, wrong_group_coordinator, unreadable_subscription};
+        GROUPS => group_refusals::{long_names};
         GROUPS => group_responses::{classic_versions, consumer_fields, subscription_versions, offset_lists};
         GROUPS => group_timers::{silent_members, silent_consumers, renewed_sessions};
         GROUPS => group_timers::{slow_members, longest_timeout};
