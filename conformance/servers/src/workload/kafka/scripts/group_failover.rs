@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
+use highwater_wire::messages::JoinGroupRequest;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::consumer_groups::Consumer;
@@ -207,16 +208,23 @@ async fn await_first_responses(s: &mut Script, delay: Duration) -> Step {
     consumers.lengthen_sessions().await?;
     consumers.settle(&mut [&mut consumer], &[1]).await?;
     let requests = (committed.commit(2, ""), cleared.delete_offset(), deleted.delete_group());
+    let mut reader = committed.fork();
 
     s.await_stage(Stage::Isolated).await?;
     let timed_out = Instant::now() + RETRIED;
     sleep(delay).await;
-    let (is_committed, is_cleared, is_deleted, has_member_left, has_consumer_left, ()) = tokio::try_join!(
+    let (is_committed, is_cleared, is_deleted, has_member_left, has_consumer_left, ..) = tokio::try_join!(
         succeeds(&mut committed, node, requests.0),
         succeeds(&mut cleared, node, requests.1),
         succeeds(&mut deleted, node, requests.2),
         succeeds(&mut classic, node, member.leave()),
         succeeds(&mut consumers, node, consumer.bare(LEAVE)),
+        async {
+            sleep_ms(RETRY_MS).await;
+            let found = reader.once(node, reader.fetch_offset(true), LONG_MS).await?;
+            let Some((ErrorCode::NONE, all)) = found else { return Ok(()) };
+            same("whether a stable fetch behind a commit has an offset", all.iter().any(|it| it.1 > 0), true)
+        },
         async {
             s.await_takeover().await?;
             sleep_until(timed_out).await;
@@ -249,6 +257,15 @@ async fn await_first_responses(s: &mut Script, delay: Duration) -> Step {
     Ok(())
 }
 
+/// A static member's first join, with user data that is too large for the coordinator's log.
+fn oversized_join(s: &Script, instance: &str) -> JoinGroupRequest {
+    let mut join = Member::new(s, Some(instance)).join;
+    let metadata = &mut join.protocols[0].metadata;
+    let head = &metadata[..metadata.len() - 4];
+    *metadata = [head, &(OVERSIZE as i32).to_be_bytes(), &vec![0; OVERSIZE]].concat().into();
+    join
+}
+
 /// A write that is too large for the coordinator's log fails, and leaves nothing behind.
 pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     async fn fails<R: Request>(s: &mut Script, request: R) -> Step {
@@ -265,6 +282,14 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     long.partition.index = 1;
     long.ok("another partition", long.commit(3, "")).await?;
     same("the offsets after a later commit", long.offsets().await?, vec![1, 3])?;
+
+    let mut replaced = s.other_group("replaced").await?;
+    let (mut old, successor) = (Member::new(&replaced, Some("a")), oversized_join(&replaced, "a"));
+    old.join_alone(&mut replaced).await?;
+    let (code, joined) =
+        replaced.ask("a successor above message.max.bytes", successor, ErrorCode::NONE).await?;
+    let takes_over = code == ErrorCode::NONE && joined.generation_id == old.generation;
+    same("whether a successor that was not stored takes over without a rebalance", takes_over, false)?;
 
     let mut classic = Member::new(s, None);
     classic.join(s).await?;
@@ -285,6 +310,8 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     s.settle(&mut [&mut first], &[2]).await?;
     let before = s.describe_consumers().await?;
     fails(s, large.clone()).await?;
+    let join = oversized_join(s, "classic");
+    fails(s, join).await?;
     same("the group after a refused join", s.describe_consumers().await?, before)?;
     s.settle(&mut [&mut first, &mut second], &[1, 1]).await?;
     s.ok("leaving for a while", first.bare(LEAVE_STATIC)).await?;
