@@ -4,12 +4,13 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::ConsumerGroupHeartbeatRequest as Heartbeat;
 
 use super::consumer_groups::Consumer;
-use super::group_codes::{FENCED, REJOIN, UNKNOWN};
+use super::group_codes::{FENCED, NOT_FOUND, REJOIN, UNKNOWN};
 use super::groups::Member;
 use super::script::Script;
 use crate::application::consumer_protocol;
 use crate::workload::kafka::consumer_members::LEAVE;
-use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
+use crate::workload::kafka::members::assigned;
+use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted};
 
 /// A consumer that takes no partition from the others.
 fn bystander(s: &Script) -> Consumer {
@@ -83,7 +84,7 @@ pub(super) async fn converted_members(s: &mut Script) -> Step {
 pub(super) async fn mixed_successor(s: &mut Script) -> Step {
     s.create_consumer_group(2).await?;
     let (mut old, mut other) = (Consumer::new(s, "old"), bystander(s));
-    old.join.instance_id = Some("instance".into());
+    (old.join.instance_id, old.join.server_assignor) = (Some("instance".into()), Some("range".into()));
     s.settle(&mut [&mut old, &mut other], &[2, 0]).await?;
     let mut classic = Member::new(s, Some("instance"));
     classic.join(s).await?;
@@ -100,11 +101,50 @@ pub(super) async fn mixed_successor(s: &mut Script) -> Step {
             },
             Some(2)
         );
-        let types = s.describe_consumers().await?.members.into_iter().map(|it| it.member_type);
-        same("the members' types", sorted(types), vec![0, 1])?;
+        let group = s.describe_consumers().await?;
+        same("the assignor that a successor inherits", &*group.assignor_name, "range")?;
+        same("the members' types", sorted(group.members.iter().map(|it| it.member_type)), vec![0, 1])?;
     }
     s.ok("leaving", other.bare(LEAVE)).await?;
     s.gets("a downgraded group", classic.heartbeat(), REJOIN).await.map(drop)
+}
+
+/// The coordinator moves before the rebalance that follows a downgrade. The remaining member is as it was.
+pub(super) async fn reloaded_downgrade(s: &mut Script) -> Step {
+    s.create_consumer_group(2).await?;
+    let (mut classic, mut new) = (Member::new(s, Some("instance")), Consumer::new(s, "new"));
+    s.settle(&mut [&mut new], &[2]).await?;
+    s.share_with(&mut classic, &mut new).await?;
+    s.ok("leaving", new.bare(LEAVE)).await?;
+    s.await_coordinator(Stage::Restarted).await?;
+    s.gets("a member that left before a downgrade", new.commit(s, new.epoch), UNKNOWN).await?;
+    s.ok("a member of a downgraded group", classic.commit(s)).await?;
+    // A coordinator may keep a placeholder, whose expiry begins the rebalance.
+    let mut members = s.ok("a downgraded group", s.describe_group()).await?.members;
+    members.retain(|it| {
+        it.group_instance_id.is_some() || assigned(it.member_assignment.clone()) != Some(Vec::new())
+    });
+    same(
+        "the members with an instance id or partitions",
+        Vec::from_iter(members.into_iter().map(|it| (it.member_id, it.group_instance_id))),
+        vec![(classic.join.member_id, classic.join.group_instance_id)],
+    )
+}
+
+/// Under either one-way policy a classic member may join a consumer group. Only one of them downgrades it.
+pub(super) async fn one_way_migration(s: &mut Script) -> Step {
+    const POLICY: &str = "group.consumer.migration.policy";
+    let code = match s.needs_value((POLICY, "downgrade")).await {
+        Err(End::Unsupported(_)) => s.needs_value((POLICY, "upgrade")).await.map(|()| NOT_FOUND)?,
+        result => result.map(|()| ErrorCode::NONE)?,
+    };
+    s.attempt.rely_on_leader();
+    s.create_consumer_group(2).await?;
+    let mut new = Consumer::new(s, "new");
+    new.beat(s).await?;
+    Member::new(s, None).join(s).await?;
+    s.ok("leaving", new.bare(LEAVE)).await?;
+    s.gets("a group whose last consumer has left", s.describe_group(), code).await.map(drop)
 }
 
 /// `range` takes static members first, by their instance ids, and gives the first ones a partition more.

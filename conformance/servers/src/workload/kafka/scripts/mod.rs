@@ -238,6 +238,7 @@ impl Scripted for Kafka {
         GROUPS => group_timers::{silent_members, silent_consumers, renewed_sessions};
         GROUPS => group_timers::{slow_members, longest_timeout};
         GROUPS => group_changes::{converted_members, mixed_successor, ordered_ranges, removed_consumers};
+        GROUPS => group_changes::{reloaded_downgrade};
         GROUPS => group_leftovers::{deleted_groups, reused_groups};
         GROUPS => group_leftovers::{expired_groups};
         GROUPS => stable_groups::{stable_groups};
@@ -312,6 +313,7 @@ pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
     TOPICS => admin_results::{cluster_election};
     REPLICAS => broker_settings::{leader_rebalance};
     GROUPS => broker_settings::{initial_delay, group_limits, sole_assignor, migration_policy};
+    GROUPS => group_changes::{one_way_migration};
     TRANSACTIONS => broker_settings::{longest_transaction, disabled_verification};
 };
 

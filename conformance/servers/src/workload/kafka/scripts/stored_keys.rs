@@ -159,6 +159,10 @@ pub(super) async fn stored_keys(s: &mut Script) -> Step {
     classic = Member::new(s, None);
     classic.join_alone(s).await?;
     log.has("an empty group's downgrade", CLASSIC).await?;
+    s.ok("a group that has had one generation", s.first_heartbeat()).await?;
+    log.catch_up().await?;
+    same("whether an upgraded group has its classic key", log.keys.contains_key(&Key::GroupMetadata), false)?;
+    s.ok("leaving", Consumer::new(s, "first").bare(LEAVE)).await?;
 
     s.ok("the last member", classic.leave()).await?;
     s.ok("an empty classic group", s.first_heartbeat()).await?;
