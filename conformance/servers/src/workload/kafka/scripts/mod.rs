@@ -245,7 +245,7 @@ impl Scripted for Kafka {
         GROUPS => stored_keys::{stored_keys};
         GROUPS => stored_values::{stored_values};
         GROUPS => uniform_assignor::{uniform_targets};
-        GROUPS => offsets::{subscribed_offsets, stored_lengths};
+        GROUPS => offsets::{subscribed_offsets, stored_lengths, unseen_deletion};
         GROUPS => reloads::{reloaded_groups};
         GROUPS => steadiness::{unrenewed_timers};
         GROUPS => random_consumers::{random_consumers};

@@ -19,7 +19,7 @@ use highwater_wire::{ApiKey, ErrorCode};
 use super::consumer_groups::Consumer;
 use super::group_failover::TERMS;
 use super::groups::Member;
-use super::script::{HOUR_MS, Script};
+use super::script::{HOUR_MS, Script, needs};
 use crate::workload::kafka::EXPIRY_INTERVAL;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::scripts::{Stage, Step, eventually, same};
@@ -275,6 +275,28 @@ pub(super) async fn recreated_offsets(s: &mut Script) -> Step {
     for stage in TERMS {
         group.await_coordinator(stage).await?;
         same("the new topic's offsets", group.offsets().await?, vec![4])?;
+    }
+    Ok(())
+}
+
+/// A topic is deleted just as a coordinator is lost. Its offsets may remain, but not for its successor's id.
+pub(super) async fn unseen_deletion(s: &mut Script) -> Step {
+    s.create_partitions(1).await?;
+    for (api, version) in [(ApiKey::OffsetCommit, COMMIT_BY_ID), (ApiKey::OffsetFetch, FETCH_BY_ID)] {
+        needs(s.has_version(api, version).await?, "offsets with topic ids")?;
+    }
+    // Consecutive names have consecutive partitions of `__consumer_offsets`.
+    let mut groups = [s.other_group("0").await?, s.other_group("1").await?, s.other_group("2").await?];
+    s.await_stage(Stage::NodeLost).await?;
+    s.node = s.client.shared.context.nodes_except(s.attempt.lost()?).pop();
+    s.ok("a topic with offsets", s.delete_topic()).await?;
+    s.await_stage(Stage::Restarted).await?;
+    s.create_partitions(1).await?;
+    for group in &mut groups {
+        group.partition = s.partition.clone();
+        group.await_coordinator(Stage::Restarted).await?;
+        let found = group.ok("a new topic's id", group.fetch_offset(true)).await?;
+        same("the offset of a new topic with an old name", found, vec![(0, -1, -1, String::new())])?;
     }
     Ok(())
 }
