@@ -36,9 +36,9 @@ pub(super) async fn delayed_target(s: &mut Script) -> Step {
     s.attempt.set_deadline(LONGEST_INTERVAL_MS.into());
     s.settle(&mut [&mut owner], &[2]).await?;
     s.set_for_group("consumer.assignment.interval.ms", LONGEST_INTERVAL_MS.into()).await?;
-    // Responses show this one, so it tells when the coordinator has both.
-    s.set_for_group("consumer.heartbeat.interval.ms", 400).await?;
-    eventually!(s, "the new interval", s.ok("a member", owner.full()).await?.heartbeat_interval_ms, 400);
+    // Responses show this one, so it tells when the coordinator has both. A stable member gets all of it.
+    s.set_for_group("consumer.heartbeat.interval.ms", 4000).await?;
+    eventually!(s, "the new interval", s.ok("a member", owner.full()).await?.heartbeat_interval_ms, 4000);
     let (epoch, mut classic) = (owner.epoch, Member::new(s, None));
     same("a new member's partitions and epoch", (new.beat(s).await?, new.epoch), (0, epoch))?;
     rejoin(s, &mut classic, 0).await?;

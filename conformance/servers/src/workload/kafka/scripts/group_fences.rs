@@ -7,7 +7,7 @@ use highwater_wire::messages::{
 
 use super::consumer_groups::Consumer;
 use super::group_codes::{FENCED, ILLEGAL, STALE, UNKNOWN};
-use super::groups::Member;
+use super::groups::{Member, SHORT_MS};
 use super::script::Script;
 use super::transactions::Producer;
 use crate::workload::scripts::{Step, same, sorted};
@@ -54,6 +54,14 @@ pub(super) async fn classic_fences(s: &mut Script) -> Step {
         ("an unknown instance", id, Some("stranger"), generation, [UNKNOWN; 2]),
     ];
     check_commits(s, &producer, &cases).await?;
+    // Unlike a plain commit, one in a transaction renews no session.
+    member.take_assignment(s, &[&member]).await?;
+    member.join.session_timeout_ms = SHORT_MS.into();
+    member.join(s).await?;
+    s.whole("the leader", member.sync(&[&member])).await?;
+    let (member_id, generation_id) = (member.join.member_id, member.generation);
+    let pending = TxnOffsetCommitRequest { member_id, generation_id, ..producer.commit(s, 3) };
+    s.until("a member that only commits in a transaction", pending, UNKNOWN).await?;
     producer.end(s, false).await?;
     same("the offsets after refused commits", s.offsets().await?, vec![1])
 }

@@ -226,6 +226,8 @@ pub(super) async fn consumer_fields(s: &mut Script) -> Step {
     for (stage, rack) in [(Stage::Healthy, "one"), (Stage::Restarted, "another")] {
         s.await_stage(stage).await?;
         check_consumer(s, &member, member.epoch).await?;
+        // The member's next heartbeats return to an older connection.
+        s.fork().ok("a newer connection", member.full()).await?;
         member.join.rack_id = Some(rack.into());
         for (step, request, has_assignment) in [
             ("all fields", member.full(), true),

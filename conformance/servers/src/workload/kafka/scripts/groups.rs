@@ -365,6 +365,9 @@ pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
     lasting.take_assignment(s, &[&lasting, &dynamic]).await?;
     dynamic.take_assignment(s, &[]).await?;
     s.attempt.end_deadline();
+    // Its predecessor's SyncGroup counts for a successor.
+    lasting.join.member_id = Str::default();
+    lasting.join(s).await?;
     sleep_ms(u64::from(SHORT_MS) + 200).await;
 
     s.await_stage(Stage::Restarted).await?;
@@ -418,7 +421,20 @@ pub(super) async fn missing_group(s: &mut Script) -> Step {
         s.gets("no such group", stranger.leave(), code).await?;
     }
     let join = Member::new(s, Some("instance")).with(&[]).join;
-    s.gets("no protocols", join, ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await.map(drop)
+    s.gets("no protocols", join, ErrorCode::INCONSISTENT_GROUP_PROTOCOL).await?;
+    // A group without offsets outlasts its members, until the next check for expired offsets.
+    eventually!(
+        s,
+        "the result of deleting a group that was just left",
+        {
+            let mut member = Member::new(s, Some("instance"));
+            member.join(s).await?;
+            s.ok("the last member", member.leave()).await?;
+            s.ask("a group without offsets", s.delete_group(), ErrorCode::NONE).await?.0
+        },
+        ErrorCode::NONE
+    );
+    Ok(())
 }
 
 /// A JoinGroup or SyncGroup that waits gets its response when its member leaves or is replaced, or another rebalance begins.
@@ -426,12 +442,15 @@ pub(super) async fn waiting_members(s: &mut Script) -> Step {
     s.create_group(1).await?;
     let (mut leader, mut fork) = (Member::new(s, None), s.fork());
     leader.join_alone(s).await?;
-    let instance = Member::new(s, Some("instance"));
+    let mut instance = Member::new(s, Some("instance"));
     let (mut second, mut third) = (instance.clone(), instance.clone());
+    instance.join.session_timeout_ms = SHORT_MS.into();
     let mut other = s.fork();
     let mut watcher = s.fork();
     let replaced = async {
         fork.gets("a member that is replaced", instance.join.clone(), ErrorCode::FENCED_INSTANCE_ID).await?;
+        // The successor of a new member is no new one, so its session does not end while it waits.
+        sleep_ms(u64::from(SHORT_MS) + 200).await;
         watcher.ok("a member that waits", instance.leave()).await
     };
     tokio::try_join!(replaced, async {
