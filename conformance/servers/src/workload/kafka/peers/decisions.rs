@@ -1,7 +1,5 @@
 //! A controller is elected with a snapshot of partitions in many states. One event meets them all, and its log shows each decision.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use highwater_conformance_history::kafka::Op;
 use highwater_core::controller::NO_LEADER;
 use highwater_wire::ErrorCode;
@@ -13,11 +11,10 @@ use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
     BrokerRegistrationRequest, ElectLeadersRequest, UnregisterBrokerRequest,
 };
-use tokio::time::sleep;
 
 use super::contents::Contents;
 use super::image::{ACTIVE, BROKER_EPOCH, ELIGIBLE_LEADERS, FENCED, LEADER_EPOCH, PARTITION_EPOCH};
-use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET};
+use super::others::{Attempt, Miss, Others};
 use super::partitions::Partition;
 use super::transitions::{self, Transition};
 use super::waiting::Change;
@@ -207,25 +204,9 @@ impl Controller<'_> {
         Ok(())
     }
 
-    /// Commits only what it has read, so the log has all of a request's records once the response comes.
     async fn ask<R: Change>(&mut self, request: R) -> Attempt<R::Response> {
-        let (mut client, node) = (self.others.client.peer(), self.others.cluster.node);
-        let has_ended = AtomicBool::new(false);
-        let ask = async {
-            let response = client.ask(node, request, i16::MAX, PROMPTLY).await;
-            has_ended.store(true, Ordering::Relaxed);
-            response
-        };
-        let follow = async {
-            while !has_ended.load(Ordering::Relaxed) {
-                self.others.read_on(&mut self.log).await?;
-                self.others.commit(self.log.end).await?;
-                sleep(QUIET / 12).await;
-            }
-            Attempt::Ok(())
-        };
-        let (response, followed) = tokio::join!(Box::pin(ask), Box::pin(follow));
-        followed.and(response.map_err(Miss::from))
+        let voters = self.others.cluster.majority();
+        self.others.ask_committing(request, &voters, &mut self.log).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Moves voters and leaders to addresses that a node's voter set lacks (KIP-853).
 
 use highwater_conformance_history::kafka::Op;
-use highwater_core::batch::VoterEndpoint;
+use highwater_core::batch::{Voter, VoterEndpoint};
 use highwater_wire::messages::UpdateRaftVoterRequest;
 use highwater_wire::messages::begin_quorum_epoch::request::LeaderEndpoint;
 use highwater_wire::messages::update_raft_voter::request::{KRaftVersionFeature, Listener};
@@ -89,28 +89,32 @@ impl Others {
         self.install(&[]).await.map(drop)
     }
 
-    /// The last voter gets a second listener, at the same address.
-    async fn update_voter(&mut self) -> Attempt {
-        let ((_, mut log), mut voters) = (self.begin_epoch().await?, self.cluster.voters.clone());
-        let voter = &mut voters[self.place_of_last()];
-        let name = self.cluster.listener.name.to_string();
-        voter.endpoints.extend(voter.endpoints.first().cloned().map(|it| VoterEndpoint { name, ..it }));
+    pub(super) fn update_of(&self, voter: &Voter) -> UpdateRaftVoterRequest {
         let listeners = voter.endpoints.iter().map(|it| Listener {
             name: it.name.as_str().into(),
             host: it.host.as_str().into(),
             port: it.port,
         });
-        let request = UpdateRaftVoterRequest {
+        UpdateRaftVoterRequest {
             cluster_id: Some(self.cluster.id.clone()),
             current_leader_epoch: self.epoch,
             voter_id: voter.key.id.0,
             voter_directory_id: voter.key.directory,
             listeners: listeners.collect(),
             k_raft_version_feature: KRaftVersionFeature {
-                min_supported_version: 0,
-                max_supported_version: 1,
+                min_supported_version: voter.kraft_version_min,
+                max_supported_version: voter.kraft_version_max,
             },
-        };
+        }
+    }
+
+    /// The last voter gets a second listener, at the same address.
+    async fn update_voter(&mut self) -> Attempt {
+        let ((_, mut log), mut voters) = (self.begin_epoch().await?, self.cluster.voters.clone());
+        let voter = &mut voters[self.place_of_last()];
+        let name = self.cluster.listener.name.to_string();
+        voter.endpoints.extend(voter.endpoints.first().cloned().map(|it| VoterEndpoint { name, ..it }));
+        let request = self.update_of(voter);
         let wiped = UpdateRaftVoterRequest { voter_directory_id: new_voter().directory, ..request.clone() };
         let code = self.client.ask(self.cluster.node, wiped, i16::MAX, TIMEOUT).await?.error_code;
         require(UPDATES, code != 0, "accepted UpdateRaftVoter with another directory id")?;

@@ -25,6 +25,7 @@ mod timeouts;
 mod transactions;
 mod transitions;
 mod voter_changes;
+mod voter_requests;
 mod voter_sets;
 mod voters;
 mod waiting;
@@ -63,6 +64,7 @@ const CLASSIC_ISR: &str = "played-isr-without-elr";
 const DECISIONS: &str = "played-decisions";
 const PLACEMENT: &str = "played-placement";
 const PROGRESS: &str = "played-progress";
+const UPGRADES: &str = "played-upgrades";
 const FETCH_TIMEOUTS: &str = "played-fetch-timeouts";
 const ELECTION_TIMEOUTS: &str = "played-election-timeouts";
 const STALLS: &str = "played-stalls";
@@ -71,7 +73,7 @@ const ENDPOINTS: &str = "played-endpoints";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 18] = [
+const ALONE: [&str; 19] = [
     FOLLOWERS,
     CANDIDATES,
     LEADERS,
@@ -82,6 +84,7 @@ const ALONE: [&str; 18] = [
     CLASSIC_ISR,
     DECISIONS,
     PLACEMENT,
+    UPGRADES,
     PROGRESS,
     STALLS,
     PLAYED_ERRORS,
@@ -210,9 +213,15 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
         classic_isr::play(&mut others, nemesis).await?;
         record(&[DECISIONS], decisions::play(&mut others, nemesis).await?);
         record(&[PLACEMENT], completed(placement::play(&mut others, nemesis).await)?);
+        match needs(others.cluster.voters.is_empty(), "a static quorum") {
+            Ok(()) => {
+                record(&[UPGRADES], completed(voter_requests::play_upgrades(&mut others, nemesis).await)?);
+            }
+            lack => record(&[UPGRADES], lack),
+        }
         progress::play(&mut others, nemesis).await?;
     } else {
-        record(&[DECISIONS, PLACEMENT], takes_image.clone());
+        record(&[DECISIONS, PLACEMENT, UPGRADES], takes_image.clone());
     }
     record(&[SNAPSHOTS, ROLLBACKS, CLASSIC_ISR, PROGRESS], takes_image.clone());
     let can_stall = nemesis.disk(others.cluster.node).and(takes_image.clone());
@@ -241,6 +250,7 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
     let can_change = is_dynamic.clone().and(takes_image);
     if can_change.is_ok() {
         voter_changes::play(&mut others, nemesis).await?;
+        voter_requests::play(&mut others, nemesis).await?;
         endpoints::play(&mut others, nemesis).await?;
     }
     record(&[VOTER_CHANGES, ENDPOINTS], can_change);

@@ -63,12 +63,7 @@ impl Others {
     /// Each change lacks one fetch at first. The voter that is removed is ahead of the others.
     async fn replace_voter(&mut self) -> Attempt {
         let ((_, mut log), mut voters) = (self.begin_epoch().await?, ids(&self.cluster.voters));
-        let all = [&self.cluster.followers[..], &[new_voter()]].concat();
-        // A replica has caught up once it has what the leader had at its previous fetch.
-        for _ in 0..2 {
-            self.read_on(&mut log).await?;
-            self.fetch_each(&all, log.end).await?;
-        }
+        let all = self.catch_up_new_voter(&mut log).await?;
         let before = log.end;
         voters.push(new_voter().id);
         voters.sort_unstable();
@@ -124,7 +119,18 @@ impl Others {
         self.commit_with(&self.cluster.followers.clone(), end).await.map(|()| (tail, Contents::after(end)))
     }
 
-    async fn remove(
+    /// Returns the followers and the new voter, which have all fetched the log.
+    pub(super) async fn catch_up_new_voter(&mut self, log: &mut Contents) -> Attempt<Vec<Replica>> {
+        let all = [&self.cluster.followers[..], &[new_voter()]].concat();
+        // A replica has caught up once it has what the leader had at its previous fetch.
+        for _ in 0..2 {
+            self.read_on(log).await?;
+            self.fetch_each(&all, log.end).await?;
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn remove(
         &mut self,
         voter: Replica,
         voters: &mut Vec<i32>,
@@ -169,7 +175,7 @@ impl Others {
         require(requirement, !request.await_confirmation("it was deposed").await?, text)
     }
 
-    fn addition(&self) -> AddRaftVoterRequest {
+    pub(super) fn addition(&self) -> AddRaftVoterRequest {
         let endpoints = self.new_entry().endpoints.into_iter();
         let listeners = endpoints.map(|it| Listener {
             name: it.name.as_str().into(),
@@ -186,7 +192,7 @@ impl Others {
         }
     }
 
-    fn removal(&self, voter: Replica) -> RemoveRaftVoterRequest {
+    pub(super) fn removal(&self, voter: Replica) -> RemoveRaftVoterRequest {
         let cluster_id = Some(self.cluster.id.clone());
         RemoveRaftVoterRequest { cluster_id, voter_id: voter.id, voter_directory_id: voter.directory }
     }

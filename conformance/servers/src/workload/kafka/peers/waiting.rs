@@ -1,11 +1,14 @@
 //! Requests whose responses wait for a commit. Each has its own connection, and the leader's log shows what it has done.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::PATIENCE;
 use super::contents::Contents;
+use super::messages::Replica;
 use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET};
 use crate::workload::kafka::client::{Failure, check};
 
@@ -44,6 +47,32 @@ impl Others {
         let (mut client, node, mut task) = (self.client.peer(), self.cluster.node, JoinSet::new());
         task.spawn(async move { check(code(client.ask(node, request, i16::MAX, 2 * PATIENCE).await?)) });
         Waiting { api: R::API_KEY, task, result: None }
+    }
+
+    /// Commits only what it has read, so the log has all of a request's records once the response comes.
+    pub(super) async fn ask_committing<R: Change>(
+        &mut self,
+        request: R,
+        voters: &[Replica],
+        log: &mut Contents,
+    ) -> Attempt<R::Response> {
+        let (mut client, node) = (self.client.peer(), self.cluster.node);
+        let has_ended = AtomicBool::new(false);
+        let ask = async {
+            let response = client.ask(node, request, i16::MAX, PROMPTLY).await;
+            has_ended.store(true, Ordering::Relaxed);
+            response
+        };
+        let follow = async {
+            while !has_ended.load(Ordering::Relaxed) {
+                self.read_on(log).await?;
+                self.commit_with(voters, log.end).await?;
+                sleep(QUIET / 12).await;
+            }
+            Attempt::Ok(())
+        };
+        let (response, followed) = tokio::join!(Box::pin(ask), Box::pin(follow));
+        followed.and(response.map_err(Miss::from))
     }
 
     /// Sends a request, and again while the controller is not active yet. Reads its log until that has the wanted record.
