@@ -11,6 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use highwater_log::disk::{Disk, File, SimulatedDisk, join, parent, read_whole};
+use highwater_log::files::snapshot;
 
 use crate::log_names::zxid;
 
@@ -100,6 +101,11 @@ fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, 
         }
     }
     found
+}
+
+/// The folder of a controller's snapshots, if they have Kafka's names.
+pub(super) fn metadata_folder(files: &dyn Files) -> Option<String> {
+    folders_with(files, |name| snapshot::parse_name(name).is_some()).pop().map(|it| it.0)
 }
 
 /// The first zxids of a server's log files.

@@ -132,6 +132,8 @@ impl Others {
                 request.respond(self.reply(ErrorCode::SNAPSHOT_NOT_FOUND));
             }
             fetch = self.fetch_from(FETCHES_SNAPSHOTS, log, "a part of a snapshot").await?;
+            // The referral has a high watermark, but verifies nothing.
+            fetch.require_committed_within(log.1 - 1)?;
         }
         Ok(())
     }
@@ -145,7 +147,7 @@ impl Others {
         size: usize,
         delay: Duration,
     ) -> Attempt {
-        let (mut reply, mut position) = (self.reply(ErrorCode::NONE), 0);
+        let (mut reply, mut position) = (self.reply(ErrorCode::NONE).committing(id.1), 0);
         reply.fetched.snapshot_id = SnapshotId { end_offset: id.1, epoch: id.0 };
         fetch.request.respond(reply);
         for part in parts {

@@ -5,6 +5,9 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::Op;
 use highwater_core::batch::{ControlRecord, Voter};
 use highwater_core::controller::{BeginTransactionRecord, MetadataRecord};
+use highwater_core::quorum::SnapshotId;
+use highwater_log::disk::join;
+use highwater_log::files::snapshot;
 use tokio::time::{Instant, sleep};
 
 use super::contents::{Contents, ids};
@@ -16,7 +19,7 @@ use super::messages::LogEnd;
 use super::others::{Attempt, Miss, Others, PROMPTLY, require};
 use super::transactions::{NOT_SET, set};
 use super::{FAR, Halt};
-use crate::workload::{Nemesis, Reason, Requirement};
+use crate::workload::{Nemesis, Reason, Requirement, files};
 
 const IS_COMMITTED: Requirement = ("kraft/snapshot/2", "that a snapshot holds only what is committed");
 const KEEPS_EPOCH: Requirement =
@@ -45,8 +48,14 @@ pub(super) const WRITING: Duration = Duration::from_millis(300);
 pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     others.step(nemesis, REPLACES, "replace its metadata with a snapshot", Others::replace_metadata).await?;
     others.step(nemesis, KEEPS_EPOCH, "vote and campaign with only a snapshot", Others::compare_logs).await?;
-    let id =
+    others.step(nemesis, FETCHES_SNAPSHOTS, "compare logs with its own", Others::place_logs).await?;
+    let mut id =
         others.step(nemesis, REPLACES, "replace a longer log with a snapshot", Others::replace_log).await?;
+    // The clusters share the two moments of a crash out.
+    let folder = nemesis.files(others.cluster.node).and_then(|it| files::metadata_folder(&*it));
+    if let Some(folder) = folder.filter(|_| !others.cluster.voters.is_empty()) {
+        id = interrupt_installation(others, nemesis, &folder).await?;
+    }
     others.restart(nemesis)?;
     let has_kept = async |others: &mut Others| {
         let fetch = others.lead(0).await?;
@@ -59,6 +68,25 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
     let lack = (!is_own).then(|| Reason::needs("a controller that takes frequent snapshots"));
     others.client.shared.context.statuses.record_sequence("snapshot-of-played-metadata", lack);
     Ok(())
+}
+
+/// The node is killed with a whole snapshot that has not replaced its log yet. Returns the snapshot's id.
+async fn interrupt_installation(
+    others: &mut Others,
+    nemesis: &mut Nemesis<'_, Op>,
+    folder: &str,
+) -> Result<LogEnd, Halt> {
+    let prepare = async |others: &mut Others| {
+        others.install(&[]).await?;
+        others.outdate_tail().await.map(|(_, end)| end)
+    };
+    let end = others.step(nemesis, REPLICATES, "append records", prepare).await?;
+    let (cluster, epoch) = (&others.cluster, others.epoch - 1);
+    let path = join(folder, &snapshot::name(SnapshotId { end, epoch }));
+    let bytes = cluster.snapshot(epoch, &cluster.voters, &[set(IN_SNAPSHOT)]);
+    let what = "have a snapshot that is not installed yet";
+    nemesis.kill_during(&[cluster.node], what, |it| it.create(&path, &bytes).map(|()| 1))?;
+    Ok((epoch, end))
 }
 
 impl Others {
@@ -102,11 +130,48 @@ impl Others {
 
     /// The snapshot ends in the middle of an uncommitted tail of another epoch. Returns its id.
     async fn replace_log(&mut self) -> Attempt<LogEnd> {
+        let ((fetch, end), voters) = (self.outdate_tail().await?, self.cluster.voters.clone());
+        Ok(self.send_snapshot(fetch, end, &voters, &[set(IN_SNAPSHOT)]).await?.log)
+    }
+
+    /// Returns the first fetch at a new leader, and an offset within the tail that its predecessor has left.
+    async fn outdate_tail(&mut self) -> Attempt<(Fetch, i64)> {
         let fetch = self.lead_and_append().await?;
         let end = fetch.log.1;
         self.append_records(fetch, &[set(DISCARDED)], -1).await?;
-        let (fetch, voters) = (self.lead(1).await?, self.cluster.voters.clone());
-        Ok(self.send_snapshot(fetch, end, &voters, &[set(IN_SNAPSHOT)]).await?.log)
+        Ok((self.lead(1).await?, end))
+    }
+
+    /// The leader's log has two records between its snapshot and its own epoch. A replica that differs from
+    /// the snapshot must fetch it, and any other must only truncate.
+    async fn place_logs(&mut self) -> Attempt {
+        let id @ (first, start) = self.install(&[]).await?.log;
+        let tail @ (second, end) = self.elect().await?.0;
+        for (log, referral, diverging) in [
+            ((first, start - 1), Some(id), None),
+            ((first - 1, start), Some(id), None),
+            ((first - 1, start + 1), Some(id), None),
+            ((second, start), Some(id), None),
+            (id, None, None),
+            ((second, start + 1), None, None),
+            ((first, start + 1), None, Some(id)),
+            ((first + 1, start + 1), None, Some(id)),
+            ((second, end + 1), None, Some(tail)),
+            ((second + 1, start + 1), None, Some(tail)),
+        ] {
+            let it = self.fetch_as(observer(0), log).await?;
+            let (named, last) = (it.snapshot_id, it.diverging_epoch);
+            let found = [(named.epoch, named.end_offset), (last.epoch, last.end_offset)]
+                .map(|it| (it.1 >= 0).then_some(it));
+            let expected = [referral, diverging];
+            let text = format!(
+                "gave a log up to offset {} of epoch {} the snapshot and the diverging epoch {found:?}, \
+                 instead of {expected:?}",
+                log.1, log.0
+            );
+            require(FETCHES_SNAPSHOTS, found == expected, text)?;
+        }
+        Ok(())
     }
 
     /// A snapshot becomes due while a setting and a voter set are not committed. Returns whether the node has taken it.
