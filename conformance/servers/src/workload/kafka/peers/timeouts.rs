@@ -12,7 +12,7 @@ use super::listeners::{Body, Request};
 use super::messages::Replica;
 use super::others::{Attempt, Miss, Others, QUIET};
 use super::snapshots::{PART, REPLACES};
-use super::voters::ANNOUNCES;
+use super::voters::{ANNOUNCES, grant};
 use super::{FAR, Halt, PATIENCE};
 use crate::workload::{Nemesis, Requirement};
 
@@ -71,6 +71,10 @@ pub(super) async fn play_elections(others: &mut Others, nemesis: &mut Nemesis<'_
     others
         .step(nemesis, CAMPAIGNS, "campaign beside a rival that cannot win", Others::campaign_in_vain)
         .await?;
+    others.step(nemesis, CAMPAIGNS, "ask again after an undecided pre-vote", Others::ask_again).await?;
+    others
+        .step(nemesis, CAMPAIGNS, "campaign although a minority refuses first", Others::refuse_first)
+        .await?;
     let after_vote = async |others: &mut Others| {
         others.announce(0).await?;
         others.enter_epoch(None);
@@ -85,6 +89,10 @@ pub(super) async fn play_elections(others: &mut Others, nemesis: &mut Nemesis<'_
         others.await_campaign(PATIENCE).await
     };
     others.step(nemesis, CAMPAIGNS, "campaign again after a defeat", after_defeat).await
+}
+
+fn is_pre_vote(request: &Request) -> bool {
+    matches!(request.body, Body::Vote { pre_vote: true, .. })
 }
 
 impl Others {
@@ -146,8 +154,34 @@ impl Others {
         }
     }
 
+    /// One voter refuses and the others are silent, so only a timeout ends the round.
+    async fn ask_again(&mut self) -> Attempt {
+        let (all, began) = (self.cluster.followers.clone(), Instant::now());
+        let mut silent = self.pre_votes(&all).await?;
+        let last = all[all.len() - 1];
+        self.refuse(silent.remove(all.len() - 1));
+        while silent.last().is_none_or(|it| it.to != last.id) {
+            let left = PATIENCE.saturating_sub(began.elapsed());
+            let what = "second request for a pre-vote to the voter that had refused";
+            silent.push(self.next_within(left, what, is_pre_vote).await?);
+        }
+        silent.into_iter().for_each(|request| self.refuse(request));
+        Ok(())
+    }
+
+    /// A round is not lost while those that have not refused are a majority.
+    async fn refuse_first(&mut self) -> Attempt {
+        let (all, majority) = (self.cluster.followers.clone(), self.cluster.majority());
+        let mut requests = self.pre_votes(&all).await?;
+        requests.drain(majority.len()..).for_each(|request| self.refuse(request));
+        sleep(QUIET).await;
+        requests.into_iter().for_each(grant);
+        self.epoch += 1;
+        self.votes(&majority, false).await?.into_iter().for_each(|request| self.refuse(request));
+        Ok(())
+    }
+
     async fn await_campaign(&mut self, limit: Duration) -> Attempt {
-        let is_pre_vote = |it: &Request| matches!(it.body, Body::Vote { pre_vote: true, .. });
         let what = format!("request for a pre-vote within {limit:.1?}");
         self.next_within(limit, &what, is_pre_vote).await.map(|it| self.refuse(it))
     }
