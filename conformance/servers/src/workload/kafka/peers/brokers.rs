@@ -452,6 +452,7 @@ impl Brokers<'_> {
             self.turn("the last member of an ISR", leader, FENCE, FENCED).await?;
             self.leader_epoch += 1;
             self.grant("an eligible replica that has stopped cleanly", self.change(clean, &[clean])).await?;
+            self.turn("a shutdown of a fenced broker that has caught up", leader, SHUT_DOWN, STOPPED).await?;
         }
         Ok(())
     }

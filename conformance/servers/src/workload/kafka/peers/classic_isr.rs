@@ -63,11 +63,13 @@ impl Others {
                 {
                     leader = if it.leader < NO_LEADER { leader } else { it.leader };
                     (isr, elr) = (it.isr.unwrap_or(isr), it.elr.unwrap_or(elr));
+                    elr.extend(it.last_known_elr.unwrap_or_default());
                 }
             }
             if leader != expected || isr != nodes(&[last]) || !elr.is_empty() {
                 return Err(Miss::Late(format!(
-                    "after the {what} a partition has the leader {leader}, the ISR {isr:?} and the ELR {elr:?}, instead of {expected}, only {last} and none"
+                    "after the {what} a partition has the leader {leader}, the ISR {isr:?} and \
+                     the ELR or last known ELR {elr:?}, instead of {expected}, only {last} and none"
                 )));
             }
         }

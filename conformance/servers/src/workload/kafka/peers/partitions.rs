@@ -1,6 +1,7 @@
 //! Makes a topic of a [transition](super::transitions), and compares what the controller's records do to its partition.
 
 use highwater_core::NodeId;
+use highwater_core::controller::directory_id::{LOST, UNASSIGNED};
 use highwater_core::controller::{
     MetadataRecord as Record, NO_LEADER, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord,
     PartitionRecord, TopicRecord,
@@ -94,7 +95,9 @@ fn brokers(digits: &str) -> Vec<i32> {
 
 fn parse(topic: Uuid, text: &str) -> PartitionRecord {
     let list = |key| nodes(&brokers(value(text, key).unwrap_or_default()));
-    let directory = |id: &NodeId| if list("lost").contains(id) { LOST_DIRECTORY } else { played_uuid(id.0) };
+    let others = [("lost", LOST_DIRECTORY), ("failed", LOST), ("unassigned", UNASSIGNED)];
+    let directory =
+        |id: &NodeId| others.iter().find(|it| list(it.0).contains(id)).map_or(played_uuid(id.0), |it| it.1);
     PartitionRecord {
         partition: 0,
         topic,

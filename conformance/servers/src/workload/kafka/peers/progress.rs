@@ -1,6 +1,7 @@
 //! Chooses each fetch at a leader, and compares what DescribeQuorum says of the replicas' progress (KIP-836).
 
 use highwater_conformance_history::kafka::Op;
+use highwater_wire::Uuid;
 use highwater_wire::messages::describe_quorum::response::ReplicaState;
 use tokio::time::sleep;
 
@@ -8,7 +9,7 @@ use super::contents::Contents;
 use super::followers::observer;
 use super::messages::Replica;
 use super::others::{Attempt, Miss, Others, QUIET};
-use super::{FAR, Halt};
+use super::{FAR, Halt, played_uuid};
 use crate::wire::describe_quorum;
 use crate::workload::kafka::client::TIMEOUT;
 use crate::workload::{Nemesis, Requirement};
@@ -23,14 +24,14 @@ enum CaughtUp {
     AtLastFetch,
 }
 
-/// A replica's log end offset, and when it last had the leader's whole log. `None` if it is not listed.
-type Progress = Option<(i64, CaughtUp)>;
+/// A replica's log end offset, and when it last had the leader's whole log.
+type Progress = (i64, CaughtUp);
 
 pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
     others.step(nemesis, DESCRIBES, "describe the progress of its replicas", Others::catch_up).await
 }
 
-fn progress(replica: &ReplicaState) -> (i64, CaughtUp) {
+fn progress(replica: &ReplicaState) -> Progress {
     let caught_up = match replica.last_caught_up_timestamp {
         ..0 => CaughtUp::Never,
         time if time < replica.last_fetch_timestamp => CaughtUp::Earlier,
@@ -39,8 +40,8 @@ fn progress(replica: &ReplicaState) -> (i64, CaughtUp) {
     (replica.log_end_offset, caught_up)
 }
 
-fn describe(entries: &[(i64, CaughtUp)]) -> String {
-    let entry = |(offset, caught_up): &(i64, CaughtUp)| match caught_up {
+fn describe(entries: &[Progress]) -> String {
+    let entry = |(offset, caught_up): &Progress| match caught_up {
         CaughtUp::Never => format!("offset {offset} (never caught up)"),
         CaughtUp::Earlier => format!("offset {offset} (caught up before its last fetch)"),
         CaughtUp::AtLastFetch => format!("offset {offset} (caught up at its last fetch)"),
@@ -75,6 +76,13 @@ impl Others {
             .await?;
         }
 
+        if voter.directory != Uuid::ZERO {
+            // With another directory it is an observer, and its entry as a voter stays as it was.
+            let wiped = Replica { directory: played_uuid(voter.id), ..voter };
+            self.fetch_as(wiped, (tail.0, tail.1 - 1)).await?;
+            let both = [tail.1, tail.1 - 1].map(|offset| (offset, CaughtUp::Never));
+            self.expect_progress(voter, both, "a fetch from a new disk").await?;
+        }
         let mut log = Contents::after(end);
         self.read_on(&mut log).await?;
         let before = log.end;
@@ -95,17 +103,22 @@ impl Others {
     }
 
     /// The leader may append or resign at any time, but not in every attempt.
-    async fn expect_progress(&mut self, replica: Replica, expected: Progress, after: &str) -> Attempt {
+    async fn expect_progress(
+        &mut self,
+        replica: Replica,
+        expected: impl IntoIterator<Item = Progress>,
+        after: &str,
+    ) -> Attempt {
         let response = self.client.ask(self.cluster.node, describe_quorum(), i16::MAX, TIMEOUT).await?;
         let quorum = response.topics.iter().flat_map(|it| &it.partitions).find(|it| it.error_code == 0);
         let quorum = quorum.ok_or_else(|| Miss::Late("it refused DescribeQuorum".to_owned()))?;
         let all = quorum.current_voters.iter().chain(&quorum.observers);
         let found = Vec::from_iter(all.filter(|it| it.replica_id == replica.id).map(progress));
-        let (id, expected) = (replica.id, expected.as_slice());
+        let (id, expected) = (replica.id, Vec::from_iter(expected));
         if found == expected {
             return Ok(());
         }
-        let (found, expected) = (describe(&found), describe(expected));
+        let (found, expected) = (describe(&found), describe(&expected));
         Err(Miss::Late(format!(
             "after {after}, DescribeQuorum has {found} for replica {id}, instead of {expected}"
         )))

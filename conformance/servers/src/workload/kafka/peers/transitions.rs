@@ -7,6 +7,7 @@
 //! | `replicas`, `isr`, `elr`, `adding`, `removing` | the partition's lists. The first member of the ISR leads |
 //! | `last` | its last known ELR |
 //! | `lost` | the replicas in a directory that their broker no longer has |
+//! | `failed`, `unassigned` | those whose directory has the reserved id for a lost one, or an unknown one |
 //! | `recovering` | its leader recovery state |
 //! | `min`, `unclean` | the topic's `min.insync.replicas` and `unclean.leader.election.enable` |
 //! | `propose`, `target`, `new-min` | a request: broker 0's new ISR, a reassignment or its cancellation, and another minimum |
@@ -32,6 +33,9 @@ pub(super) const DEPARTURE: &[Transition] = &[
     ("replicas=031 isr=0 elr=3 min=2 unclean=true", "isr=1 elr= recovering=true"),
     ("replicas=03521 isr=0 unclean=true", "isr=2 recovering=true"),
     ("replicas=012 isr=0 lost=1 unclean=true", "isr=2 recovering=true"),
+    ("replicas=012 isr=0 failed=1 unclean=true", "isr=2 recovering=true"),
+    ("replicas=012 isr=012 unassigned=1", "isr=12"),
+    ("replicas=012 isr=0 elr=1 min=3 new-min=2", "isr= elr=0 last=0"),
     ("replicas=03 isr=0 unclean=true", "isr= elr=0 last=0"),
     ("replicas=10 isr=1 min=2", ""),
     ("replicas=10 isr=1 elr=0 min=2", ""),
@@ -44,6 +48,7 @@ pub(super) const DEPARTURE: &[Transition] = &[
 pub(super) const RETURN: &[Transition] = &[
     ("replicas=43 elr=34 last=4 min=2", "isr=3 elr=4 last="),
     ("replicas=43 elr=34 last=4 min=2 new-min=1", "elr= last="),
+    ("replicas=34 last=3 min=2 new-min=1", "last="),
     ("replicas=03 elr=3 last=3", "isr=3 elr= last="),
     ("replicas=34 elr=3 last=3 recovering=true", "isr=3 elr= last="),
     ("replicas=34 elr=4 last=3 min=2", ""),
