@@ -163,6 +163,7 @@ impl Scripted for Kafka {
         RECORDS => throttling::{throttled_producer, throttled_consumer};
         CLEANUP => segment_bounds::{earlier_batches, zero_timestamp, joined_segments};
         CLEANUP => segment_bounds::{young_duplicates, emptied_batches, reopened_segment};
+        CLEANUP => segment_bounds::{reloaded_segment, freed_segments};
         CLEANUP => indexes::{full_indexes, reopened_indexes, compacted_times};
         CLEANUP => markers::{empty_transactions};
         CLEANUP => large_passes::{large_pass, full_map};

@@ -186,6 +186,16 @@ pub(super) async fn stable_segments(s: &mut Script) -> Step {
 /// A truncation reopens a closed segment. That still rolls by the time of its first batch, and expires by the largest
 /// timestamp that is left.
 pub(super) async fn reopened_segment(s: &mut Script) -> Step {
+    expire_truncated(s, Stage::Rejoined).await
+}
+
+/// It has been closed again, and is loaded from its files. Its time index must not have the truncated tail.
+pub(super) async fn reloaded_segment(s: &mut Script) -> Step {
+    expire_truncated(s, Stage::Restarted).await
+}
+
+/// Retention begins at this stage.
+async fn expire_truncated(s: &mut Script, stage: Stage) -> Step {
     const TENTH_MS: i64 = SEGMENT_MS / 10;
     let (Roles { isolated, spare, .. }, first) = (s.attempt.roles()?, now() - 30 * TENTH_MS);
     s.needs_clean_rejoin()?;
@@ -206,6 +216,33 @@ pub(super) async fn reopened_segment(s: &mut Script) -> Step {
     s.move_to(&[isolated, spare]).await?;
     same("the record with the largest timestamp after a truncation", s.offset(MAX_TIMESTAMP).await?, 1)?;
     s.append(s.produce(after(11)), 5).await?;
+    if stage == Stage::Restarted {
+        s.await_stage(stage).await?;
+        s.move_to(&[isolated, spare]).await?;
+    }
     s.ok("retention.ms", s.alter(SET, "retention.ms", &(23 * TENTH_MS).to_string())).await?;
     s.await_start("the log start after a segment that was truncated", 5).await
+}
+
+/// Several segments go at once, by DeleteRecords and by retention. The one that holds the log start stays
+/// whole, and none comes back at a restart.
+pub(super) async fn freed_segments(s: &mut Script) -> Step {
+    const END: i64 = 15;
+    let (node, size) = (s.client.shared.context.nodes()[0], batch_of("k", &[0]).len() as i64);
+    let from = |base: i64| vec![((END - base) * size, 0, false)];
+    create(s, &[]).await?;
+    for offset in 0..END {
+        s.append(s.produce_one("k"), offset).await?;
+    }
+    for (start, base) in [(5, 4), (8, 8)] {
+        s.ok("two segments", s.delete_records(start)).await?;
+        eventually!(s, "the size and lag of a log after DeleteRecords", s.stored(node).await?, from(base));
+    }
+    s.ok("retention.bytes", s.alter(SET, "retention.bytes", &(3 * size).to_string())).await?;
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        eventually!(s, "the size and lag of a log after retention", s.stored(node).await?, from(12));
+        same("the log start after two segments have expired", s.offset(EARLIEST).await?, 12)?;
+    }
+    Ok(())
 }
