@@ -139,14 +139,12 @@ pub(super) async fn undone_decisions(s: &mut Script) -> Step {
     s.await_stage(Stage::Isolated).await?;
     let (mut mover, creation) = (s.fork(), creating(created.assigned_topic(vec![ids.clone()])));
     let (extension, deletion) = (s.extend(3, None), deleted.delete_topic());
-    let reassignment = s.reassign(Some(&ids));
+    // A broker that waits to see a change must not hide an early confirmation by that.
+    let reassignment =
+        AlterPartitionReassignmentsRequest { timeout_ms: WAIT_MS / 5, ..s.reassign(Some(&ids)) };
     let found = tokio::try_join!(
         s.once(isolated, CreatePartitionsRequest { timeout_ms: WAIT_MS, ..extension }, WAIT_MS),
-        mover.once(
-            isolated,
-            AlterPartitionReassignmentsRequest { timeout_ms: WAIT_MS, ..reassignment },
-            WAIT_MS
-        ),
+        mover.once(isolated, reassignment, WAIT_MS),
         deleted.once(isolated, DeleteTopicsRequest { timeout_ms: WAIT_MS, ..deletion }, WAIT_MS),
         created.once(isolated, CreateTopicsRequest { timeout_ms: WAIT_MS, ..creation.clone() }, WAIT_MS),
     )?;
