@@ -5,7 +5,6 @@ use std::time::Duration;
 use highwater_client::codec;
 use highwater_conformance_history::kafka::{ALL, EARLIEST, LATEST, MAX_TIMESTAMP, Record};
 use highwater_core::batch::{self, BatchBuilder, Codec};
-use highwater_wire::ErrorCode;
 use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::describe_producers::response::ProducerState;
@@ -20,6 +19,7 @@ use highwater_wire::messages::{
     DeleteRecordsRequest, DescribeProducersRequest, FetchRequest, FetchResponse, InitProducerIdRequest,
     ListOffsetsRequest, OffsetForLeaderEpochRequest, ProduceRequest,
 };
+use highwater_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;
 
 use super::script::{HOUR_MS, LONG_MS, Script};
@@ -599,6 +599,10 @@ pub(super) async fn invalid_writes(s: &mut Script) -> Step {
         s.version = Some(version);
         s.gets("an unknown topic", unknown.fetch(0), code).await?;
     }
+    let mut without_id = s.fork();
+    without_id.partition.id = Uuid::ZERO;
+    s.gets("the topic id 0", without_id.produce_one("k"), ErrorCode::UNKNOWN_TOPIC_ID).await?;
+    s.gets("the topic id 0", without_id.fetch(0), ErrorCode::UNKNOWN_TOPIC_ID).await?;
     s.gets("an unknown topic", unknown.look_up(LATEST, -1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
     s.gets("an unknown topic", unknown.end_of(0, -1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
     s.gets("an unknown topic", unknown.delete_records(0), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
@@ -614,11 +618,18 @@ pub(super) async fn invalid_writes(s: &mut Script) -> Step {
             s.gets(step, unknown.delete_records(0), code).await?;
         }
     }
-    let session_id = s.ok("a new session", FetchRequest { session_epoch: 0, ..s.fetch(0) }).await?.session_id;
-    if session_id != 0 && s.has_session_slots() {
-        s.version = Some(BY_NAME);
-        let request = FetchRequest { session_id, session_epoch: 1, ..s.fetch(0) };
-        s.gets("names in a session with ids", request, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR).await?;
+    for (step, first, second) in [
+        ("names in a session with ids", BY_NAME + 1, BY_NAME),
+        ("ids in a session with names", BY_NAME, BY_NAME + 1),
+    ] {
+        s.version = Some(first);
+        let request = FetchRequest { session_epoch: 0, ..s.fetch(0) };
+        let session_id = s.ok("a new session", request).await?.session_id;
+        if session_id != 0 && s.has_session_slots() {
+            s.version = Some(second);
+            let request = FetchRequest { session_id, session_epoch: 1, ..s.fetch(0) };
+            s.gets(step, request, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR).await?;
+        }
     }
     s.version = Some(7);
     s.append(s.produce(compressed(batch_of("k", &[now()]), Codec::Zstd)), 0).await

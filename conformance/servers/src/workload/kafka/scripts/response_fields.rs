@@ -25,6 +25,12 @@ const WITH_REPLICA_STATE: i16 = 15;
 pub(super) async fn fetch_fields(s: &mut Script) -> Step {
     let mut producer = Producer::newest(s).await?;
     s.create_partitions(1).await?;
+    let mut request = FetchRequest { isolation_level: 1, ..s.fetch(1) };
+    request.topics[0].partitions[0].last_fetched_epoch =
+        s.ok("the end", s.look_up(LATEST, -1)).await?.leader_epoch;
+    let it = s.read("an offset beyond an empty log", request).await?;
+    let found = (it.diverging_epoch.end_offset, it.aborted_transactions.map(|all| all.len()));
+    same("where an empty log diverges, and its aborted transactions", found, (0, None))?;
     producer.write(s, "aborted").await?;
     producer.end(s, false).await?;
     s.await_state("CompleteAbort").await?;
