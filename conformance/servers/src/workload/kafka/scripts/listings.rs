@@ -8,7 +8,7 @@ use highwater_wire::messages::{
     ApiVersionsRequest, DescribeConfigsRequest, DescribeTopicPartitionsRequest, FindCoordinatorRequest,
     MetadataRequest, MetadataResponse,
 };
-use highwater_wire::{ErrorCode, Str, Uuid};
+use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 
 use super::script::Script;
 use super::topics::OF_TOPIC;
@@ -282,6 +282,12 @@ pub(super) async fn api_versions(s: &mut Script) -> Step {
     if newest.supported_features.iter().any(|it| it.name == "metadata.version") {
         let is_finalized = newest.finalized_features.iter().any(|it| it.name == "metadata.version");
         same("whether metadata.version is finalized", is_finalized, true)?;
+    }
+    // The same holds for the feature that voter changes need (KIP-853).
+    if newest.api_keys.iter().any(|it| it.api_key == ApiKey::AddRaftVoter.key()) {
+        let range = newest.supported_features.iter().find(|it| it.name == "kraft.version");
+        let is_supported = range.is_some_and(|it| it.max_version > 0);
+        same("whether a broker with AddRaftVoter supports kraft.version 1", is_supported, true)?;
     }
     for it in &newest.finalized_features {
         let range = newest.supported_features.iter().find(|range| range.name == it.name);
