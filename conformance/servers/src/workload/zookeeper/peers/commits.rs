@@ -3,9 +3,11 @@
 use bytes::BufMut;
 use highwater_conformance_history::operation::Node;
 use highwater_jute::quorum::{QuorumPacket, packet};
+use highwater_jute::request::PathRequest;
 use highwater_jute::{Id, OpCode, encode};
+use tokio::time::Instant;
 
-use super::wire::{Answers, LOOKING, Link, QUIET};
+use super::wire::{Answers, LOOKING, Link, PATIENCE, QUIET, write_packet};
 use super::{LATER_ANSWER, LEADER, Peers, Played, same};
 
 pub(super) const SESSION_TIMEOUT_MS: i32 = 30_000;
@@ -17,12 +19,34 @@ pub(super) struct Learners {
     pub(super) others: Vec<(Node, Link)>,
 }
 
-/// What a follower forwards when a client opens a session.
-fn create_session(session: i64) -> Vec<u8> {
+/// A client's request, as a follower forwards it.
+fn forwarded(session: i64, xid: i32, op: OpCode, body: &[u8]) -> Vec<u8> {
     let mut data = Vec::new();
     data.put_i64(session);
-    [0, OpCode::CreateSession.number(), SESSION_TIMEOUT_MS].into_iter().for_each(|field| data.put_i32(field));
+    [xid, op.number()].into_iter().for_each(|field| data.put_i32(field));
+    data.put_slice(body);
     data
+}
+
+/// What a follower forwards when a client opens a session.
+fn create_session(session: i64) -> Vec<u8> {
+    forwarded(session, 0, OpCode::CreateSession, &encode(&SESSION_TIMEOUT_MS))
+}
+
+/// Like [`Link::skip_to`], for a packet whose data begins with `prefix`. Also returns how many SYNCs came
+/// before it.
+async fn count_syncs(link: &mut Link, kind: i32, least: i64, prefix: &[u8]) -> Played<(i64, usize)> {
+    let (end, mut syncs) = (Instant::now() + PATIENCE, 0);
+    while Instant::now() < end {
+        match link.receive().await?.ok_or("the leader ended a connection")? {
+            (packet::SYNC, ..) => syncs += 1,
+            (found, zxid, data) if found == kind && zxid >= least && data.starts_with(prefix) => {
+                return Ok((zxid, syncs));
+            }
+            _ => {}
+        }
+    }
+    Err(format!("no packet of kind {kind} came for a follower's request"))
 }
 
 impl Peers {
@@ -45,7 +69,43 @@ impl Peers {
         let request = QuorumPacket { kind: packet::REQUEST, zxid: -1, data, auth: Some(auth.into()) };
         let (_, link) = &mut links[0];
         link.send_in_pieces(&encode(&request), 3).await?;
-        link.skip_to("PROPOSAL", packet::PROPOSAL, 0).await.map(drop)
+        link.skip_to("PROPOSAL", packet::PROPOSAL, 0).await?;
+        self.sync_in_turn(&mut links).await
+    }
+
+    /// Sessions and syncs arrive together. Each SYNC must come between the commits of the requests around it,
+    /// since ZooKeeper's follower responds in the order of these packets.
+    async fn sync_in_turn(&self, links: &mut [(Node, Link)]) -> Played {
+        // Each session, and how many syncs follow it.
+        let sessions = [(2, 1), (3, 2), (4, 0)].map(|(number, syncs)| (self.session_id(number), syncs));
+        let (root, mut bytes) = (encode(&PathRequest { path: "/".to_owned() }), Vec::new());
+        for (session, syncs) in sessions {
+            write_packet(&mut bytes, packet::REQUEST, -1, Some(create_session(session)));
+            for xid in 1..=syncs {
+                let sync = forwarded(session, xid, OpCode::Sync, &root);
+                write_packet(&mut bytes, packet::REQUEST, -1, Some(sync));
+            }
+        }
+        links[0].1.send_bytes(&bytes).await?;
+        let mut zxids = [0; 3];
+        for ((session, _), zxid) in sessions.into_iter().zip(&mut zxids) {
+            let found = count_syncs(&mut links[0].1, packet::PROPOSAL, 0, &session.to_be_bytes()).await?;
+            same("the SYNCs before any proposal has a quorum", found.1, 0)?;
+            *zxid = found.0;
+        }
+        // One write, so that the leader may commit them all at once.
+        let mut acks = Vec::new();
+        for zxid in (self.accepted.end() << 32) + 1..=zxids[2] {
+            write_packet(&mut acks, packet::ACK, zxid, None);
+        }
+        for (_, link) in links.iter_mut() {
+            link.send_bytes(&acks).await?;
+        }
+        for (zxid, syncs) in zxids.into_iter().zip([0, 1, 2]) {
+            let found = count_syncs(&mut links[0].1, packet::COMMIT, zxid, &[]).await?;
+            same("the next session's COMMIT, and the SYNCs before it", found, (zxid, syncs))?;
+        }
+        Ok(())
     }
 
     /// All acknowledge one proposal, and all but [`LEADER`] the next. Neither an observer makes up for it, nor a repeated ACK, nor

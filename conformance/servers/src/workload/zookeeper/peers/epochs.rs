@@ -69,6 +69,8 @@ impl Peers {
         let (mut link, own, _) =
             self.propose("a later zxid", |it| Vote { zxid: it.zxid + 1, ..it }, 1).await?;
         link.send(packet::DIFF, own.zxid, None).await?;
+        // A late copy of the winning vote is no reason to leave.
+        self.notify(&[LEADER], Vote { leader: LEADER.into(), zxid: own.zxid + 1, ..own }).await?;
         same("whether it waits for NEWLEADER", link.is_quiet().await, true)?;
         drop(link);
         self.new_round().await.map(drop)
@@ -104,6 +106,31 @@ impl Peers {
                 is_told,
                 false,
             )?;
+        }
+        Ok(())
+    }
+
+    /// Learners may end their election before their leader does, and one of them leaves again. The server may
+    /// refuse or close their connections, but must not leave them waiting.
+    pub(super) async fn join_early(&mut self) -> Played {
+        let (own, supporters) = (self.new_round().await?, self.supporters());
+        // ZooKeeper listens only while it leads.
+        if TcpStream::connect(address(&self.ports[&SERVER][1])).await.is_err() {
+            return Ok(());
+        }
+        let (accepted, mut links) = (self.accepted.end() + 2, Vec::new());
+        widen(&mut self.accepted, accepted + 1);
+        for peer in supporters.iter().copied().chain([self.asker]) {
+            links.push(self.introduce(peer, accepted).await?);
+        }
+        sleep(LATER_ANSWER).await;
+        drop(links.pop());
+        sleep(LATER_ANSWER).await;
+        self.notify(&supporters, own).await?;
+        for link in &mut links {
+            let Some((kind, zxid, _)) = link.receive().await? else { break };
+            let expected = (packet::LEADER_INFO, accepted + 1);
+            same("the kind and epoch of its answer to an early learner", (kind, zxid >> 32), expected)?;
         }
         Ok(())
     }
@@ -159,6 +186,8 @@ impl Peers {
     /// that is ahead of the leader.
     pub(super) async fn withhold_quorum(&mut self) -> Played {
         let own = self.elect().await?;
+        // Its supporters may still be looking, and repeat their votes.
+        self.notify(&self.supporters(), own).await?;
         let twice = self.repeater().map(|_| LEADER);
         let peers: Vec<Node> = self.observer.into_iter().chain(twice).chain(self.supporters()).collect();
         let mut links = self.discover(&peers, self.accepted.end() + 3).await?;

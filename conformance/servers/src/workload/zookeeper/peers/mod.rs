@@ -216,12 +216,14 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         }
         peers.send_fuzzy_snapshot(nemesis, client_address).await?;
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
-        let step = what("take a request in pieces");
+        let step = what("take a request in pieces, and answer syncs in their turn");
         nemesis.require(COMMITS_IN_TIME, &step, async || peers.request_in_pieces().await).await?;
         peers.send_invalid_packets(nemesis, client_address).await?;
         peers.try_roles(nemesis, client_address).await?;
         record("played-epoch-files", peers.lose_epoch_files(nemesis).await?);
         peers.refuse_learner(nemesis).await?;
+        let step = what("answer learners that came before its election ended");
+        nemesis.require(PROPOSES, &step, async || peers.join_early().await).await?;
         nemesis.require(PROPOSES, &what("wait for voters"), async || peers.pose_as_followers().await).await?;
         if let Err(why) = peers.fail_disk(nemesis, workload.context.disk_errors(), client_address).await? {
             record(PLAYED_ERRORS, Err(why));

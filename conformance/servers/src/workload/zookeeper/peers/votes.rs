@@ -56,8 +56,11 @@ impl Peers {
         let (voters, own) = (self.voters(), self.new_round().await?);
         let following = Vote { state: FOLLOWING, leader: LEADER.into(), round: own.round + 5, ..own };
         let leading = Vote { state: LEADING, ..following };
+        // These would be a quorum with the leader, and are none without it.
+        let minority = &voters[1..=self.supporters().len()];
         for (step, from, vote) in [
             ("a leader without followers", &voters[..1], leading),
+            ("followers from another epoch", minority, Vote { epoch: own.epoch + 1, ..following }),
             ("followers from before its restart", &voters[..], Vote { leader: own.leader, ..following }),
             ("followers of a silent leader", &voters[1..], following),
         ] {
