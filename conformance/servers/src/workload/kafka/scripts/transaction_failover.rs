@@ -1,6 +1,10 @@
 //! Scripts about what becomes of a transaction's records and markers that are written, but not committed.
 
-use highwater_wire::messages::{DescribeTransactionsRequest, FetchRequest, ProduceRequest};
+use highwater_conformance_history::kafka::LATEST;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::{
+    DescribeTransactionsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
+};
 use tokio::time::sleep;
 
 use super::group_failover::RETRIED;
@@ -91,6 +95,11 @@ pub(super) async fn uncommitted_marker(s: &mut Script) -> Step {
     s.partition.index = place as i32;
     // It is refused if the follower has left the ISR already.
     s.fork().once(leader, s.abort_marker((producer.id, producer.epoch), 0), 200).await?;
+    // Until the marker is committed, its transaction holds the last stable offset back.
+    let lookup = ListOffsetsRequest { isolation_level: 1, ..s.look_up(LATEST, -1) };
+    if let Some((ErrorCode::NONE, found)) = s.fork().once(leader, lookup, 200).await? {
+        same("the last stable offset before a marker is committed", found.offset, found.offset.min(1))?;
+    }
     s.ok(step, ProduceRequest { acks: 1, ..s.produce_one("uncommitted") }).await?;
     s.fork().await_loss().await?;
     for stage in [Stage::NodeLost, Stage::Returned] {
