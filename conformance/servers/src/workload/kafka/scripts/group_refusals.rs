@@ -49,6 +49,11 @@ pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
     all_refuse(s, "no protocol type", SyncGroupRequest { protocol_type: None, ..sync.clone() }, INCONSISTENT)
         .await?;
     all_refuse(s, "no protocol", SyncGroupRequest { protocol_name: None, ..sync }, INCONSISTENT).await?;
+    let mut join = Member::new(s, None).join;
+    join.member_id = s.gets("a new member", join.clone(), ErrorCode::MEMBER_ID_REQUIRED).await?.member_id;
+    join.group_instance_id = Some("instance".into());
+    let (code, _) = s.ask("an instance with a dynamic member's id", join, ErrorCode::NONE).await?;
+    same("whether an instance with a dynamic member's id is refused", code.is_error(), true)?;
 
     let mut unnamed = s.fork();
     unnamed.name = "".into();
@@ -79,6 +84,9 @@ pub(super) async fn invalid_group_requests(s: &mut Script) -> Step {
 
     // What is refused creates no group.
     let mut missing = s.other("missing");
+    let join =
+        JoinGroupRequest { member_id: "stranger".into(), ..Member::new(&missing, None).with(&[]).join };
+    missing.gets("no such group, and no protocols", join, UNKNOWN).await?;
     let new = Consumer::new(&missing, "new");
     for epoch in [1, LEAVE] {
         missing.gets("no such group", new.bare(epoch), NOT_FOUND).await?;

@@ -71,6 +71,8 @@ pub(super) async fn abandoned_revocation(s: &mut Script) -> Step {
         },
         "Reconciling".into()
     );
+    owner.owned.clone_from(&owner.assigned);
+    same("the partitions of a member that has revoked one of its own target", owner.beat(s).await?, 2)?;
     let mut waiting = begin_revocation(s, &mut owner).await?;
     let old = std::mem::replace(&mut owner, Consumer::new(s, "owner"));
     s.settle(&mut [&mut owner, &mut waiting], &[1, 1]).await?;
