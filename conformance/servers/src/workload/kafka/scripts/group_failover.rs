@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::JoinGroupRequest;
+use highwater_wire::messages::{JoinGroupRequest, TxnOffsetCommitRequest};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
+use super::transactions::Producer;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, wrong};
@@ -325,7 +326,21 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     (first.join.member_id, first.epoch) = ("d".into(), 0);
     first.assigned.clear();
     s.settle(&mut [&mut first, &mut second], &[1, 1]).await?;
-    same("the offsets after a refused upgrade", s.offsets().await?, vec![1])
+    same("the offsets after a refused upgrade", s.offsets().await?, vec![1])?;
+
+    // A refused commit neither replaces the transaction's earlier offset nor adds one.
+    let mut producer = Producer::newest(s).await?;
+    let mut commit = TxnOffsetCommitRequest { group_id: long.name.clone(), ..producer.commit(s, 4) };
+    long.ok("an offset", commit.clone()).await?;
+    let partitions = &mut commit.topics[0].partitions;
+    (partitions[0].committed_offset, partitions[0].committed_metadata) = (5, Some("m".repeat(4000).into()));
+    *partitions = vec![partitions[0].clone(); OVERSIZE / 12_000];
+    partitions[0].partition_index = 1;
+    fails(&mut long, commit).await?;
+    long.ok("a stable offset after a refused commit", long.fetch_offset(true)).await?;
+    producer.end(s, true).await?;
+    s.await_state("CompleteCommit").await?;
+    same("the offsets of a transaction with a refused commit", long.offsets().await?, vec![3, 4])
 }
 
 /// Each coordinator finds the groups as the last one left them, and changes their members and protocols.

@@ -136,11 +136,12 @@ pub(super) async fn commits(s: &mut Script) -> Step {
         s.version = Some(version);
         let expected = (0, version.into(), if version < 6 { -1 } else { 0 }, "m".to_owned());
         same("the committed offset", s.ok("an offset", s.fetch_offset(false)).await?, vec![expected])?;
-    }
-    if s.has_version(ApiKey::OffsetFetch, FETCH_BY_ID).await? {
-        let all = s.whole("all offsets", s.fetch_all_offsets()).await?.groups;
-        let ids = all.iter().flat_map(|group| &group.topics).map(|topic| topic.topic_id);
-        same("the ids of a group's topics", ids.collect(), vec![s.partition.id])?;
+        // A topic has its id also if the commit had only its name.
+        if s.has_version(ApiKey::OffsetFetch, FETCH_BY_ID).await? {
+            let all = s.whole("all offsets", s.fetch_all_offsets()).await?.groups;
+            let ids = all.iter().flat_map(|group| &group.topics).map(|topic| topic.topic_id);
+            same("the ids of a group's topics", ids.collect(), vec![s.partition.id])?;
+        }
     }
     s.gets("4,097 bytes of metadata", s.commit(1, &"m".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE)
         .await?;

@@ -253,7 +253,9 @@ pub(super) async fn several_groups(s: &mut Script) -> Step {
         .groups;
     same("six described groups", &sorted(found.into_iter().map(|it| (it.group_id, it.error_code))), &wanted)?;
     s.node = node;
-    let found = s.whole("six groups", DeleteGroupsRequest { groups_names: names }).await?.results;
+    // A group that is named twice is deleted once, and has one result.
+    let groups_names = [&names[..], &names[..2]].concat();
+    let found = s.whole("six groups", DeleteGroupsRequest { groups_names }).await?.results;
     same("six deleted groups", &sorted(found.into_iter().map(|it| (it.group_id, it.error_code))), &wanted)?;
     for (place, group) in groups.iter_mut().enumerate() {
         same("whether a group has an offset", group.offsets().await?.is_empty(), is_own(place))?;

@@ -8,7 +8,7 @@ use super::offsets::WITH_RETENTION;
 use super::script::{LONG_MS, Script};
 use super::transactions::Producer;
 use crate::workload::kafka::txn_producer::OLD_END;
-use crate::workload::scripts::{Stage, Step, eventually, same};
+use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 #[derive(Clone, Copy)]
 enum Write {
@@ -129,6 +129,22 @@ impl Script {
     async fn any_offset(&mut self) -> Step<Option<i64>> {
         Ok(self.ok("any offset", self.fetch_offset(false)).await?.first().map(|it| it.1))
     }
+
+    /// Which of three partitions of this topic and of a missing one get an error in a stable fetch.
+    async fn unstable_partitions(&mut self) -> Step<Vec<(Str, i32, i16)>> {
+        let mut request = self.fetch_offset(true);
+        let topics = request.groups[0].topics.get_or_insert_default();
+        topics[0].partition_indexes = vec![0, 1, 2];
+        topics.push(topics[0].clone());
+        topics[1].name = "absent".into();
+        // The next version has no names.
+        self.version = Some(9);
+        let groups = self.whole("two topics", request).await?.groups;
+        let all = groups.iter().flat_map(|group| &group.topics).flat_map(|topic| {
+            topic.partitions.iter().map(|it| (topic.name.clone(), it.partition_index, it.error_code))
+        });
+        Ok(sorted(all.filter(|it| it.2 != 0)))
+    }
 }
 
 /// Two producers have offsets pending in one group during the restart (KIP-447).
@@ -174,6 +190,8 @@ pub(super) async fn pending_offsets(s: &mut Script) -> Step {
             s.partition.index = index;
             s.gets("a stable offset", s.fetch_offset(true), code).await?;
         }
+        let pending = [0, 1].map(|index| (s.name.clone(), index, ErrorCode::UNSTABLE_OFFSET_COMMIT.0));
+        eventually!(s, "the unstable partitions of six", s.unstable_partitions().await?, pending.to_vec());
         s.gets("all stable offsets", s.fetch_all_offsets(), ErrorCode::UNSTABLE_OFFSET_COMMIT).await?;
         same(
             "the offset before the pending ones",
