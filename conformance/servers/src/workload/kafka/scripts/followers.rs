@@ -70,29 +70,45 @@ impl Pace {
     }
 }
 
-/// No follower ever fetches from the log's end. One keeps up and stays in the ISR, while another of its partition gets no records and leaves it.
-/// The third falls behind and leaves it too.
+/// One follower keeps up without reaching the log's end, and stays in the ISR. Another of its partition gets
+/// no records and leaves it. The third falls behind and leaves it too. The fourth fetches from the end of an
+/// idle log without a session, and stays at the next write.
 pub(super) async fn follower_pace(s: &mut Script) -> Step {
-    let (Roles { isolated, lagging, spare }, mut slow) = (s.attempt.roles()?, s.other("slow"));
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let [mut slow, mut idle] = ["slow", "idle"].map(|name| s.other(name));
     let nodes = [spare, lagging, isolated];
-    tokio::try_join!(s.create_in_sync(&nodes, "1"), slow.create_in_sync(&nodes[..2], "1"))?;
+    tokio::try_join!(
+        s.create_in_sync(&nodes, "1"),
+        slow.create_in_sync(&nodes[..2], "1"),
+        idle.create_in_sync(&nodes[..2], "1")
+    )?;
     s.await_stage(Stage::Lagging).await?;
-    fetch_at_two_paces(s, &mut slow, nodes).await?;
+    fetch_at_paces(s, &mut slow, &mut idle, nodes).await?;
     // The real follower lacks what was committed in its name.
-    for s in [s, &mut slow] {
+    for s in [s, &mut slow, &mut idle] {
         s.ok("a topic", s.delete_topic()).await?;
     }
     Ok(())
 }
 
-async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower, stuck]: [Node; 3]) -> Step {
+async fn fetch_at_paces(
+    s: &mut Script,
+    slow: &mut Script,
+    idle: &mut Script,
+    [leader, follower, stuck]: [Node; 3],
+) -> Step {
     let fetch = |s: &Script, offset| s.follower_fetch((follower, -1), offset, (0, 0));
     let _stuck = s.attempt.add_rule(&s.fetch_failure("NOT_LEADER_OR_FOLLOWER"))?;
     let removals = [s.watch_isr(&[leader])?, s.watch_isr(&[leader, stuck])?];
+    let idle_removal = idle.watch_isr(&[leader])?;
     let (mut end, mut rounds_left, mut pace) = (1, 3, Pace::new());
     s.ok("a follower at the end", fetch(s, end)).await?;
     while rounds_left > 0 {
-        tokio::try_join!(s.append_uncommitted("a", end), slow.append_uncommitted("a", end))?;
+        tokio::try_join!(
+            s.append_uncommitted("a", end),
+            slow.append_uncommitted("a", end),
+            idle.ok("a follower of an idle log", fetch(idle, 1))
+        )?;
         s.ok("a follower that keeps up", fetch(s, end)).await?;
         slow.ok("a follower that falls behind", fetch(slow, 1 + end / 3)).await?;
         end += 1;
@@ -103,7 +119,10 @@ async fn fetch_at_two_paces(s: &mut Script, slow: &mut Script, [leader, follower
     }
     let is_dropped =
         !s.isr_at(leader).await?.contains(&follower) || removals.iter().any(OwnRule::has_matched);
-    pace.require_kept("a follower that keeps up", is_dropped)
+    pace.require_kept("a follower that keeps up", is_dropped)?;
+    idle.append_uncommitted("a", 1).await?;
+    pace.next_round().await;
+    pace.require_kept("a follower that was at the end until the last write", idle_removal.has_matched())
 }
 
 /// A follower stays in the ISR at the first write after more than `replica.lag.time.max.ms`, although its fetch session has not named the partition

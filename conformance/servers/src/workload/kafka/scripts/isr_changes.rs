@@ -146,6 +146,24 @@ pub(super) async fn abandoned_join(s: &mut Script) -> Step {
     s.ok("a move whose replica has not reached the high watermark", s.reassign(None)).await
 }
 
+/// After INELIGIBLE_REPLICA a leader gives its proposal up, and commits without that follower (KIP-841).
+pub(super) async fn ineligible_follower(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    s.create_in_sync(&[spare], "1").await?;
+    s.await_stage(Stage::Lagging).await?;
+    s.add_follower([spare, lagging]).await?;
+    let rule = s.attempt.add_rule(&s.refusal("INELIGIBLE_REPLICA", "all"))?;
+    s.fetch_as(lagging, 1).await?;
+    eventually!(
+        s,
+        "a write without a follower that the controller has refused",
+        s.write_once(spare, SHORT_MS).await?,
+        Some(ErrorCode::NONE)
+    );
+    drop(rule);
+    s.ok("a topic", s.delete_topic()).await
+}
+
 /// A follower that has never fetched leaves the ISR of an empty partition, and joins it again without any record.
 pub(super) async fn unheard_follower(s: &mut Script) -> Step {
     let Roles { lagging, spare, .. } = s.attempt.roles()?;

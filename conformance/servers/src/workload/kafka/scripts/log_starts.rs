@@ -144,16 +144,18 @@ pub(super) async fn copied_start(s: &mut Script) -> Step {
 }
 
 /// A consumer has read all of an epoch whose records are then deleted. It is not told to truncate, not by a
-/// new replica that never had that epoch either.
+/// new replica that never had that epoch either. Nor is an empty follower of that replica.
 pub(super) async fn deleted_epochs(s: &mut Script) -> Step {
     let nodes = s.client.shared.context.nodes();
     let &[first, .., last] = &nodes[..] else { return Err(End::NotDrawn("two brokers")) };
-    s.create_replicas(&[first], &[]).await?;
+    s.create_replicas(&[last], &[]).await?;
     s.append(s.produce_one("k"), 0).await?;
-    s.move_to(&[last]).await?;
+    s.move_to(&[first]).await?;
     s.append(s.produce_one("k"), 1).await?;
     let epoch = delete_epoch(s, 1).await?;
-    s.move_to(&[first]).await?;
+    for node in [last, first] {
+        s.move_to(&[node]).await?;
+    }
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
         check_deleted_epoch(s, epoch, 1).await?;

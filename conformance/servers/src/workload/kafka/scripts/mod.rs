@@ -18,6 +18,7 @@ mod descriptions;
 mod distant_logs;
 mod drawn_settings;
 mod envelopes;
+mod epoch_ends;
 mod expiry;
 mod features;
 mod fetches;
@@ -155,6 +156,7 @@ impl Scripted for Kafka {
         GROUPS => frames::{share_heartbeat, streams_heartbeat};
         RECORDS => drawn_settings::{largest_fetch, largest_request};
         RECORDS => odd_reads::{odd_reads};
+        RECORDS => epoch_ends::{unwritten_epoch};
         RECORDS => stale_names::{stale_names};
         RECORDS => indexes::{sparse_indexes};
         RECORDS => response_fields::{fetch_fields, replica_ids};
@@ -202,6 +204,7 @@ impl Scripted for Kafka {
         TOPICS => lost_broker::{offline_partitions, pending_reassignments, minimum_isr, fenced_placement};
         REPLICAS => isr_changes::{refused_isr_changes, pending_expansion, abandoned_join};
         REPLICAS => isr_changes::{unheard_follower, fenced_follower, failed_fetches, fetch_backoff};
+        REPLICAS => isr_changes::{ineligible_follower};
         REPLICAS => logs::{trimmed_tail, whole_tail};
         REPLICAS => adding_replicas::{frozen_watermark, low_watermarks, repeated_move};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};

@@ -1,5 +1,6 @@
 //! Scripts about reassignments that are throttled, cancelled, or missed by a broker.
 
+use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
 
@@ -35,7 +36,14 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
     unlisted.create_replicas(&[spare], &[(&replicas, &others)]).await?;
     unlisted.append(unlisted.produce_one("k"), 0).await?;
     for node in nodes {
+        // An earlier attempt may have used the rate up.
+        if s.attempt.is_repeated() {
+            s.set_on_brokers(Some(node), &rate, None).await?;
+        }
         s.set_on_brokers(Some(node), &rate, Some("1")).await?;
+    }
+    if side == "follower" {
+        catch_up_at_once(&mut s.other("small"), [spare, lagging], &replicas).await?;
     }
     s.create_segmented_on(Some(&nodes[..2]), &[(MIN_ISR, "2"), (&replicas, &list)]).await?;
     for offset in 0..10 {
@@ -58,6 +66,14 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
     for node in nodes {
         s.set_on_brokers(Some(node), &rate, None).await?;
     }
+    s.await_isr(&nodes).await
+}
+
+/// A follower's first response exceeds its rate, but leaves it no lag. So it fetches on, and joins the ISR.
+async fn catch_up_at_once(s: &mut Script, nodes: [Node; 2], replicas: &str) -> Step {
+    s.create_replicas(&nodes[..1], &[(replicas, "*")]).await?;
+    s.append(s.produce_one("k"), 0).await?;
+    s.ok("a second replica", s.reassign(Some(&nodes.map(|node| s.id_of(node))))).await?;
     s.await_isr(&nodes).await
 }
 

@@ -163,6 +163,17 @@ pub(super) async fn uncommitted_reads(s: &mut Script) -> Step {
         }
         s.attempt.note_wait("a fetch whose min_bytes are committed".to_owned())
     })?;
+    let request = waiting(s, &[3], 1);
+    let stable = FetchRequest { isolation_level: 1, ..request.clone() };
+    tokio::try_join!(
+        reads(&mut consumer, "a wait through an uncommitted write", request, &[3]),
+        reads(&mut copier, "a read_committed wait through an uncommitted write", stable, &[3]),
+        async {
+            sleep_ms(PAUSE_MS).await;
+            s.append_uncommitted("k", 4).await?;
+            commit(s, 4).await
+        }
+    )?;
     s.ok("a topic", s.delete_topic()).await
 }
 
