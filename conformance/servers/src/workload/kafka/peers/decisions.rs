@@ -7,9 +7,12 @@ use highwater_wire::messages::alter_partition::request::{BrokerState, PartitionD
 use highwater_wire::messages::alter_partition_reassignments::request::{
     ReassignablePartition, ReassignableTopic,
 };
+use highwater_wire::messages::create_partitions::request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
+};
 use highwater_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ElectLeadersRequest, UnregisterBrokerRequest,
+    BrokerRegistrationRequest, CreatePartitionsRequest, ElectLeadersRequest, UnregisterBrokerRequest,
 };
 
 use super::contents::Contents;
@@ -96,7 +99,8 @@ impl Controller<'_> {
             Event::Election(kind) => self.elect(kind).await,
             Event::Requests => {
                 self.propose().await?;
-                self.reassign().await
+                self.reassign().await?;
+                self.validate_growth().await
             }
         }
     }
@@ -200,6 +204,19 @@ impl Controller<'_> {
                 if partition.changes() { ErrorCode::NONE } else { ErrorCode::INVALID_REPLICA_ASSIGNMENT };
             let own = found.responses.iter().filter(|it| it.name == partition.name);
             compare_codes(partition, own.flat_map(|it| &it.partitions).map(|it| it.error_code), &[expected])?;
+        }
+        Ok(())
+    }
+
+    async fn validate_growth(&mut self) -> Attempt {
+        for partition in self.all {
+            let Some(more) = partition.value("grow").and_then(|it| it.parse::<i32>().ok()) else { continue };
+            let assignment = CreatePartitionsAssignment { broker_ids: vec![ACTIVE[0]] };
+            let (name, assignments) = (partition.name.clone(), Some(vec![assignment; more as usize]));
+            let topics = vec![CreatePartitionsTopic { name, count: 1 + more, assignments }];
+            let timeout_ms = PATIENCE.as_millis() as i32;
+            let found = self.ask(CreatePartitionsRequest { topics, timeout_ms, validate_only: true }).await?;
+            compare_codes(partition, found.results.iter().map(|it| it.error_code), &[ErrorCode::NONE])?;
         }
         Ok(())
     }

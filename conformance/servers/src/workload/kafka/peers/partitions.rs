@@ -31,7 +31,9 @@ impl Partition {
         let (before, mut after) = (parse(topic, text), parse(topic, &format!("{changes} {text}")));
         let loses_replica = before.replicas.iter().any(|id| !after.replicas.contains(id));
         after.leader_epoch += i32::from(after.leader != before.leader || loses_replica);
-        Self { name: format!("played-state-{number}").as_str().into(), text, before, after }
+        let length: usize = value(text, "length").and_then(|it| it.parse().ok()).unwrap_or(0);
+        let name = format!("{:n<length$}", format!("played-state-{number}"));
+        Self { name: name.as_str().into(), text, before, after }
     }
 
     pub(super) fn value(&self, key: &str) -> Option<&str> {

@@ -11,6 +11,8 @@
 //! | `recovering` | its leader recovery state |
 //! | `min`, `unclean` | the topic's `min.insync.replicas` and `unclean.leader.election.enable` |
 //! | `propose`, `target`, `new-min` | a request: broker 0's new ISR, a reassignment or its cancellation, and another minimum |
+//! | `grow` | a request to validate so many more partitions on broker 0 |
+//! | `length` | that of the topic's name |
 //! | `since` | before Kafka 4.3, a reassignment waits for every replica that stays |
 
 /// A state, and the keys that change.
@@ -90,10 +92,12 @@ pub(super) const UNCLEAN_ELECTION: &[Transition] = &[
     ("replicas=043 elr=3 last=3 adding=04 removing=3", "isr=0 elr= last= recovering=true"),
 ];
 
-/// A request that changes nothing must be refused.
+/// A request that changes nothing must be refused, unless it only validates.
 pub(super) const REQUESTS: &[Transition] = &[
     ("replicas=05 isr=0 propose=05", ""),
     ("replicas=10 isr=0 propose=10", "isr=01"),
+    ("replicas=01 isr=0 unassigned=01 propose=01", "isr=01"),
+    ("replicas=0123 isr=0 lost=2 failed=3 propose=01", "isr=01"),
     ("replicas=012 isr=012 min=2 propose=01", "isr=01"),
     ("replicas=012 isr=012 min=2 propose=0", "isr=0 elr=12"),
     ("replicas=012 isr=0 elr=12 min=3 propose=01", "isr=01 elr=2"),
@@ -125,10 +129,14 @@ pub(super) const REQUESTS: &[Transition] = &[
     ("replicas=01 isr=0 lost=1 target=120", "replicas=120 adding=2"),
     ("replicas=10 isr=0 adding=1 removing=0 target=2", "replicas=201 adding=2 removing=01"),
     ("replicas=130 isr=1 adding=13 removing=0 target=", ""),
+    ("replicas=130 isr=1 elr=0 min=2 adding=13 removing=0 target=", ""),
+    ("replicas=43 elr=3 last=3 adding=4 removing=3 target=", ""),
     ("replicas=130 isr=10 adding=13 removing=0 target=", "replicas=0 isr=0 adding= removing="),
     // Kafka begins no recovery at an unclean cancellation, so this partition is in one already.
     ("replicas=130 isr=1 adding=13 recovering=true unclean=true target=", "replicas=0 isr=0 adding="),
     ("replicas=10 isr=0 removing=0 target=", "removing="),
     ("replicas=103 isr=0 min=2 adding=1 target=", "replicas=03 adding="),
     ("replicas=1403 isr=01 elr=3 min=3 adding=14 target=", "replicas=03 isr=0 adding="),
+    // The most that one request may add. The last directory's name would have 255 bytes.
+    ("replicas=0 isr=0 length=249 grow=10000", ""),
 ];
