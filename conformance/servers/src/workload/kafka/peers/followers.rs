@@ -75,6 +75,7 @@ impl Peers<'_, '_> {
         let (epoch, followers) = (self.cluster.epoch, self.cluster.followers.clone());
         let refused = [
             (FENCES, "an earlier epoch", epoch - 1, (epoch - 1, end), ErrorCode::FENCED_LEADER_EPOCH),
+            (FENCES, "a replica that knows no epoch yet", 0, (0, 0), ErrorCode::FENCED_LEADER_EPOCH),
             (FENCES, "a later epoch", epoch + 1, (epoch, end), ErrorCode::UNKNOWN_LEADER_EPOCH),
             (
                 REFUSES_INVALID,
@@ -84,6 +85,9 @@ impl Peers<'_, '_> {
                 ErrorCode::INVALID_REQUEST,
             ),
             (REFUSES_INVALID, "a negative offset", epoch, (epoch, -1), ErrorCode::INVALID_REQUEST),
+            (REFUSES_INVALID, "records without an epoch", epoch, (-1, end), ErrorCode::INVALID_REQUEST),
+            (REFUSES_INVALID, "a negative last epoch", epoch, (-2, 0), ErrorCode::INVALID_REQUEST),
+            (REFUSES_INVALID, "a negative epoch", -1, (-1, 0), ErrorCode::INVALID_REQUEST),
         ];
         for (requirement, what, epoch, log, code) in refused {
             for follower in &followers {

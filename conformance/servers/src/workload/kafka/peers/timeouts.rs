@@ -101,13 +101,26 @@ impl Others {
         let fetch = self.lead(0).await?;
         let (began, before) = (Instant::now(), self.updates());
         fetch.request.respond(self.reply(ErrorCode::NONE));
-        self.await_campaign(PATIENCE).await?;
-        match self.updates() - before {
-            ..=UPDATES_MAX => Ok(began.elapsed().max(FETCH_TIMEOUT_MIN)),
+        let pre_vote = self.next_within(PATIENCE, "request for a pre-vote", is_pre_vote).await?;
+        let (timeout, updates) = (began.elapsed(), self.updates() - before);
+        self.refuse_without_leader(pre_vote).await?;
+        match updates {
+            ..=UPDATES_MAX => Ok(timeout.max(FETCH_TIMEOUT_MIN)),
             count => {
                 Err(Miss::Late(format!("it sent UpdateRaftVoter {count} times, although each was accepted")))
             }
         }
+    }
+
+    /// A voter that loses its pre-vote goes back to its leader, although no refusal names it (KIP-996).
+    async fn refuse_without_leader(&mut self, pre_vote: Request) -> Attempt {
+        let leader = self.leader.take();
+        self.refuse(pre_vote);
+        let is_fetch =
+            |it: &Request| Some(it.to) == leader.map(|it| it.id) && matches!(it.body, Body::Fetch { .. });
+        let fetch = self.next("fetch to its leader after a lost pre-vote", is_fetch).await?;
+        self.leader = leader;
+        self.await_adoption("a lost pre-vote").await.map(|()| self.refuse(fetch))
     }
 
     /// The leader has just served a fetch.
@@ -181,7 +194,7 @@ impl Others {
         Ok(())
     }
 
-    async fn await_campaign(&mut self, limit: Duration) -> Attempt {
+    pub(super) async fn await_campaign(&mut self, limit: Duration) -> Attempt {
         let what = format!("request for a pre-vote within {limit:.1?}");
         self.next_within(limit, &what, is_pre_vote).await.map(|it| self.refuse(it))
     }

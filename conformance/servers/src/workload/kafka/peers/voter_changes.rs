@@ -109,6 +109,12 @@ impl Others {
         self.next("EndQuorumEpoch", |it| matches!(it.body, Body::End { .. }))
             .await
             .map(|it| self.refuse(it))?;
+        // It knows that its removal is committed, so it does not campaign even as the first successor.
+        self.enter_epoch(None);
+        self.tell(self.cluster.end(all[0], self.epoch)).await?;
+        if self.await_campaign(3 * QUIET).await.is_ok() {
+            return Err(Miss::Late("it campaigned after its removal was committed".to_owned()));
+        }
         self.install(&[]).await.map(drop)
     }
 

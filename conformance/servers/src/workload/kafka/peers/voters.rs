@@ -161,6 +161,7 @@ impl Others {
         Ok(())
     }
 
+    /// Meanwhile all voters send Fetch and FetchSnapshot in an earlier epoch, which is no sign of support.
     pub(super) async fn fetch_until_resigned(
         &mut self,
         replicas: &[Replica],
@@ -173,6 +174,10 @@ impl Others {
                 if self.ask(self.cluster.fetch(*replica, self.epoch, log_of(*replica))).await?.code != 0 {
                     return Ok(());
                 }
+            }
+            for voter in self.all() {
+                self.ask(self.cluster.fetch(voter, self.epoch - 1, (0, 0))).await?;
+                self.ask(self.cluster.fetch_snapshot(voter, self.epoch - 1, (0, FAR))).await?;
             }
             sleep(QUIET).await;
         }
