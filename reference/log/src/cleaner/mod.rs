@@ -75,6 +75,8 @@ pub(crate) struct Pass {
     phase: Phase,
     /// The next offset to read.
     pub(crate) next: Offset,
+    /// Earlier passes have mapped the records below this offset.
+    dirty: Offset,
     /// Only records below this offset are removed. It is lowered if the map fills up.
     pub(crate) end: Offset,
     high_watermark: Offset,
@@ -104,6 +106,7 @@ impl Pass {
             directory: directory.to_owned(),
             phase: Phase::Map,
             next: dirty,
+            dirty,
             end,
             high_watermark,
             now_ms,
@@ -263,6 +266,8 @@ impl Pass {
         let horizon = delete_horizon(header);
         let has_expired = is_mapped && !self.copied_unreadable && horizon.is_some_and(|at| at <= self.now_ms);
         let has_expired = has_expired && !self.keeps_tombstones;
+        // The map of the last pass filled up within this batch, so it is committed.
+        let is_resumed = header.base_offset < self.dirty && self.dirty < header.end_offset();
         let (mut stays, mut has_tombstone) = (Vec::new(), false);
         for Record { offset, key, value, .. } in Records::new(header, payload).flatten() {
             let latest = key.and_then(|key| self.map.get(key));
@@ -270,7 +275,8 @@ impl Pass {
             let goes = latest.is_some_and(|latest| latest > offset) || is_tombstone && has_expired;
             self.removed_tombstone |= is_tombstone && has_expired;
             // A transaction's record is in the map only if it was committed.
-            has_tombstone |= is_tombstone && !goes && (!header.is_transactional() || latest == Some(offset));
+            let is_committed = !header.is_transactional() || is_resumed || latest == Some(offset);
+            has_tombstone |= is_tombstone && !goes && is_committed;
             stays.push(!goes);
         }
         let new_horizon = horizon.or((has_tombstone && is_mapped).then_some(self.horizon_ms));

@@ -1,6 +1,7 @@
 //! What a pass keeps, and when it runs.
 
-use highwater_core::batch::{BatchBuilder, ControlRecord, control_batch, seal, stamp};
+use highwater_core::batch::{BatchBuilder, ControlRecord, assign, control_batch, seal, stamp};
+use highwater_core::producer::Marker;
 use highwater_log::disk::Loss;
 use highwater_log::{LogConfig, Retention};
 
@@ -104,6 +105,25 @@ fn full_map_takes_several_passes_even_inside_a_batch() {
     (replica.settings.map_bytes, replica.settings.min_dirty_ratio) = (2 * 36, 0.9);
     assert_eq!(replica.clean(NOW), 5);
     assert_eq!(replica.shown(), "5:b=2 6:c 7:d=2 8:a=3 9:z=1");
+}
+
+#[test]
+fn committed_tombstone_expires_although_the_map_filled_within_its_batch() {
+    let mut replica = Replica::new(1, 1);
+    let transactional = BatchBuilder::new(0, 0).producer(7, 0, 0).transactional();
+    replica.append_batch(&batch(transactional, 0, "a b=1 c=1"));
+    let mut marker = Marker::new(7, 0, 0, true, 0).batch(0);
+    assign(&mut marker, 3, 0).expect("assigned");
+    replica.append_batch(&marker);
+    replica.append("z=1");
+    replica.producers.state_mut().replicated(5);
+    replica.settings.map_bytes = 2 * 36;
+    assert_eq!(replica.clean(NOW), 2);
+    replica.append("y=1");
+    replica.clean(NOW + RETENTION_MS);
+    let (_, records) = replica.read();
+    let kept = Vec::from_iter(records.iter().filter(|it| it.offset < 3).map(|it| it.text.as_str()));
+    assert_eq!(kept, ["b=1", "c=1"]);
 }
 
 #[test]
