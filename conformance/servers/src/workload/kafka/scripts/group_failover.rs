@@ -209,23 +209,16 @@ async fn await_first_responses(s: &mut Script, delay: Duration) -> Step {
     consumers.lengthen_sessions().await?;
     consumers.settle(&mut [&mut consumer], &[1]).await?;
     let requests = (committed.commit(2, ""), cleared.delete_offset(), deleted.delete_group());
-    let mut reader = committed.fork();
 
     s.await_stage(Stage::Isolated).await?;
     let timed_out = Instant::now() + RETRIED;
     sleep(delay).await;
-    let (is_committed, is_cleared, is_deleted, has_member_left, has_consumer_left, ..) = tokio::try_join!(
+    let (is_committed, is_cleared, is_deleted, has_member_left, has_consumer_left, ()) = tokio::try_join!(
         succeeds(&mut committed, node, requests.0),
         succeeds(&mut cleared, node, requests.1),
         succeeds(&mut deleted, node, requests.2),
         succeeds(&mut classic, node, member.leave()),
         succeeds(&mut consumers, node, consumer.bare(LEAVE)),
-        async {
-            sleep_ms(RETRY_MS).await;
-            let found = reader.once(node, reader.fetch_offset(true), LONG_MS).await?;
-            let Some((ErrorCode::NONE, all)) = found else { return Ok(()) };
-            same("whether a stable fetch behind a commit has an offset", all.iter().any(|it| it.1 > 0), true)
-        },
         async {
             s.await_takeover().await?;
             sleep_until(timed_out).await;

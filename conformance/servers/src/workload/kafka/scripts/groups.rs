@@ -363,11 +363,11 @@ pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
     lasting.join_alone(s).await?;
     lasting.join_with(s, &mut dynamic, 0).await?;
     lasting.take_assignment(s, &[&lasting, &dynamic]).await?;
-    dynamic.take_assignment(s, &[]).await?;
-    s.attempt.end_deadline();
     // Its predecessor's SyncGroup counts for a successor.
     lasting.join.member_id = Str::default();
     lasting.join(s).await?;
+    dynamic.take_assignment(s, &[]).await?;
+    s.attempt.end_deadline();
     sleep_ms(u64::from(SHORT_MS) + 200).await;
 
     s.await_stage(Stage::Restarted).await?;
