@@ -102,24 +102,18 @@ pub(crate) fn open(arguments: &TargetArguments) -> Result<Target, Failure> {
     Ok(if name == "reference" { with_servers(target) } else { target })
 }
 
-/// Says before a run whether the target's workload can have dedicated controllers.
-pub(crate) fn check_dedicated_controllers(target: &Target, nodes: Option<u8>) -> Result<(), String> {
-    #[cfg(feature = "full")]
-    if target.name == "reference" {
-        return simulated::check_dedicated_controllers(nodes);
-    }
-    target.check_dedicated_controllers(nodes)
-}
-
 /// Adds the simulated servers, on which the workloads run.
 #[cfg(feature = "full")]
 fn with_servers(reference: Target) -> Target {
-    reference.with_workload(simulated::workload)
+    reference.with_workload(simulated::workload).with_controller_check(simulated::check_dedicated_controllers)
 }
 
 #[cfg(not(feature = "full"))]
 fn with_servers(reference: Target) -> Target {
-    reference.with_workload(|_, _, _| {
-        Err(Fault::Unsupported(format!("servers in this build: {}", crate::features::Feature::Full.advice())))
-    })
+    fn lacks() -> String {
+        format!("servers in this build: {}", crate::features::Feature::Full.advice())
+    }
+    reference
+        .with_workload(|_, _, _| Err(Fault::Unsupported(lacks())))
+        .with_controller_check(|_| Err(format!("there are no {}", lacks())))
 }

@@ -86,7 +86,7 @@ pub(super) fn plan(
     if arguments.dedicated_controllers {
         let checked = match parts.iter().any(|part| part.is_workload() && part.about == ScenarioKind::Cluster)
         {
-            true => crate::targets::check_dedicated_controllers(target, arguments.nodes),
+            true => target.check_dedicated_controllers(arguments.nodes),
             false => Err("only Kafka has them; add `workload-kafka` to the cases".to_owned()),
         };
         checked.map_err(|why| Failure::usage(format!("--dedicated-controllers: {why}")))?;

@@ -58,6 +58,7 @@ impl TargetRequest<'_> {
 type Open = Box<dyn Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync>;
 type BuilderFactory = Arc<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
 type RunWorkload = fn(Option<&str>, ScenarioKind, &WorkloadRequest<'_>) -> Result<WorkloadReport, Fault>;
+type CheckControllers = fn(Option<u8>) -> Result<(), String>;
 
 /// A kind of target.
 pub struct Kind {
@@ -135,6 +136,8 @@ pub struct Target {
     pub(crate) asked: Option<usize>,
     /// See [`Self::with_workload`].
     pub(crate) workload: Option<RunWorkload>,
+    /// See [`Self::with_controller_check`].
+    controller_check: Option<CheckControllers>,
 }
 
 impl Target {
@@ -157,6 +160,7 @@ impl Target {
             starts_processes: false,
             asked,
             workload: None,
+            controller_check: None,
         }
     }
 
@@ -179,13 +183,22 @@ impl Target {
         Self { workload: Some(run), ..self }
     }
 
-    /// See [`Builder::check_dedicated_controllers`]. A function that runs its workloads checks that itself.
+    /// Uses this function in place of [`Builder::check_dedicated_controllers`].
+    #[doc(hidden)]
+    pub fn with_controller_check(self, check: CheckControllers) -> Self {
+        Self { controller_check: Some(check), ..self }
+    }
+
+    /// See [`Builder::check_dedicated_controllers`].
     ///
     /// # Errors
     /// What the user has to change.
     #[doc(hidden)]
     pub fn check_dedicated_controllers(&self, nodes: Option<u8>) -> Result<(), String> {
-        if self.workload.is_some() { Ok(()) } else { self.builder()?.check_dedicated_controllers(nodes) }
+        match self.controller_check {
+            Some(check) => check(nodes),
+            None => self.builder()?.check_dedicated_controllers(nodes),
+        }
     }
 
     /// How many systems to run at once, given [`Options::threads`](super::Options::threads). For a target [of
