@@ -133,6 +133,8 @@ fn session_that_is_not_there_or_not_so_is_refused() {
         let by_name = FetchRequest { session_id: session, session_epoch: 1, ..nothing_new() };
         let by_name = c.ask(&by_name, 12).await;
         assert_eq!(by_name.error_code, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR.0);
+        let next = in_session(c, (session, 1), nothing_new()).await;
+        assert_eq!((next.error_code, next.session_id), (0, session), "a refusal leaves the session as it is");
     });
 }
 

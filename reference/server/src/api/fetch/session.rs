@@ -171,12 +171,11 @@ impl Sessions {
         let mut kept = lock(&self.kept);
         let session = kept.sessions.get(&id).cloned().ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         let mut session = lock(&session);
-        if session.uses_ids != uses_ids {
-            kept.remove(id);
-            return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
-        }
         if session.epoch != epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+        }
+        if session.uses_ids != uses_ids {
+            return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         let room = PARTITIONS_MAX.saturating_sub(kept.partitions);
         session.update(topics, forgotten, room);
