@@ -369,6 +369,7 @@ pub(super) async fn rebalance_timeout(s: &mut Script) -> Step {
     dynamic.take_assignment(s, &[]).await?;
     s.attempt.end_deadline();
     sleep_ms(u64::from(SHORT_MS) + 200).await;
+    s.has_members(&[&lasting, &dynamic]).await?;
 
     s.await_stage(Stage::Restarted).await?;
     s.has_members(&[&lasting, &dynamic]).await?;
