@@ -29,7 +29,7 @@ impl Features {
         Ok(Self::reported(&connection.ask(&api_versions()).await?))
     }
 
-    fn reported(response: &ApiVersionsResponse) -> Self {
+    pub(crate) fn reported(response: &ApiVersionsResponse) -> Self {
         let (finalized, supported) = (&response.finalized_features, &response.supported_features);
         let eligible_leaders = finalized.iter().any(|feature| {
             feature.name == "eligible.leader.replicas.version" && feature.max_version_level > 0

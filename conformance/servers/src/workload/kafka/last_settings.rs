@@ -18,7 +18,7 @@ use super::admin::{SAFE_DOWNGRADE, update_feature};
 use super::client::{Client, Failure, TIMEOUT, check};
 use super::commits::commit;
 use super::reconfiguration::JOINS_AT_ONCE;
-use super::scripts::{LAST_SCRIPTS, TOPICS};
+use super::scripts::{LAST_SCRIPTS, LONG_MS, TOPICS};
 use super::topics::Partition;
 use super::{EXPIRY_INTERVAL, Kafka};
 use crate::application::{PROTOCOL_TYPE, consumer_protocol};
@@ -32,9 +32,6 @@ pub(super) const RETENTION: Duration = Duration::from_secs(60);
 pub(super) const OFFSET_RETENTION: (&str, &str) = ("offsets.retention.minutes", "1");
 
 const SETTINGS: [(&str, &str); 2] = [OFFSET_RETENTION, (EXPIRY_INTERVAL, "100")];
-
-/// It is within the default of `transaction.max.timeout.ms`, and outlasts most clusters.
-const TRANSACTION_TIMEOUT_MS: i32 = 850_000;
 
 /// The last version of LeaveGroup with one member.
 const LEAVES_ALONE: i16 = 2;
@@ -158,7 +155,7 @@ async fn write(client: &mut Client, all: &[Partition]) -> Result<Aged, Failure> 
 async fn init(client: &mut Client, node: Node, id: Str) -> Result<i64, Failure> {
     let request = InitProducerIdRequest {
         transactional_id: Some(id),
-        transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
+        transaction_timeout_ms: LONG_MS,
         ..Default::default()
     };
     let given = client.ask(node, request, i16::MAX, TIMEOUT).await?;

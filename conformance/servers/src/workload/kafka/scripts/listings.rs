@@ -12,6 +12,7 @@ use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 
 use super::script::Script;
 use super::topics::OF_TOPIC;
+use crate::features::Features;
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::commits::{GROUP_KEY, TRANSACTION_KEY};
 use crate::workload::kafka::view::INTERNAL_TOPICS;
@@ -285,8 +286,7 @@ pub(super) async fn api_versions(s: &mut Script) -> Step {
     }
     // The same holds for the feature that voter changes need (KIP-853).
     if newest.api_keys.iter().any(|it| it.api_key == ApiKey::AddRaftVoter.key()) {
-        let range = newest.supported_features.iter().find(|it| it.name == "kraft.version");
-        let is_supported = range.is_some_and(|it| it.max_version > 0);
+        let is_supported = Features::reported(&newest).voter_changes == Some(true);
         same("whether a broker with AddRaftVoter supports kraft.version 1", is_supported, true)?;
     }
     for it in &newest.finalized_features {

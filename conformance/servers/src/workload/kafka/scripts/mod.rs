@@ -113,6 +113,7 @@ use crate::workload::{Context, Nemesis, Requirement, Stop};
 pub(super) use broker_settings::other_settings;
 pub(super) use cluster::BROKER;
 pub(super) use requests::Request;
+pub(super) use script::LONG_MS;
 use script::Script;
 pub(super) use topics::{APPEND, DELETE, NO_ROLL_BY_AGE, PREFERRED, SET, UNCLEAN};
 

@@ -11,7 +11,7 @@ use highwater_wire::messages::{DescribeTransactionsRequest, OffsetFetchRequest};
 
 use super::connections::interrupted;
 use super::requests::Request;
-use super::script::{LONG_MS, Script, is_temporary};
+use super::script::{LONG_MS, OFFSET_FETCH_BY_NAME, Script, is_temporary};
 use super::transactions::Producer;
 use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::commits::GROUP_KEY;
@@ -53,9 +53,6 @@ enum OffsetWrite {
 const PARTITIONS: [i32; 4] = [0, 1, 2, 3];
 const COMMITTED: [i32; 2] = [1, 3];
 const PENDING: [i32; 2] = [2, 3];
-
-/// The last version of OffsetFetch without topic ids.
-const FETCH_BY_NAME: i16 = 9;
 
 /// A group, and what its coordinator must have.
 struct Offsets {
@@ -120,7 +117,8 @@ impl Offsets {
         }
         let mut fetch = s.fetch_offset(true);
         fetch.groups[0].topics.iter_mut().flatten().for_each(|it| it.partition_indexes = PARTITIONS.into());
-        let fetch = s.client.send(self.node, fetch, FETCH_BY_NAME).await.map_err(|it| interrupted(s, it))?;
+        let fetch =
+            s.client.send(self.node, fetch, OFFSET_FETCH_BY_NAME).await.map_err(|it| interrupted(s, it))?;
         for sent in all {
             is_known &= matches!(s.code_of(sent).await?, ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND);
         }

@@ -17,7 +17,11 @@ use crate::workload::recorder::lock;
 use crate::workload::scripts::{Attempt, End, Stage, Step, sleep_ms, wrong};
 
 /// A timeout that outlasts the scripts. Only the nemesis knows how slow the machine is, so it limits all waits.
-pub(super) const LONG_MS: i32 = 850_000;
+/// It is within the default of `transaction.max.timeout.ms`.
+pub(in crate::workload::kafka) const LONG_MS: i32 = 850_000;
+
+/// The last version of OffsetFetch without topic ids.
+pub(super) const OFFSET_FETCH_BY_NAME: i16 = 9;
 
 pub(super) const HOUR_MS: i64 = 3_600_000;
 

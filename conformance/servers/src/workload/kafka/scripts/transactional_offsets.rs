@@ -5,7 +5,7 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::groups::Member;
 use super::offsets::WITH_RETENTION;
-use super::script::{LONG_MS, Script};
+use super::script::{LONG_MS, OFFSET_FETCH_BY_NAME, Script};
 use super::transactions::Producer;
 use crate::workload::kafka::txn_producer::OLD_END;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
@@ -137,8 +137,7 @@ impl Script {
         topics[0].partition_indexes = vec![0, 1, 2];
         topics.push(topics[0].clone());
         topics[1].name = "absent".into();
-        // The next version has no names.
-        self.version = Some(9);
+        self.version = Some(OFFSET_FETCH_BY_NAME);
         let groups = self.whole("two topics", request).await?.groups;
         let all = groups.iter().flat_map(|group| &group.topics).flat_map(|topic| {
             topic.partitions.iter().map(|it| (topic.name.clone(), it.partition_index, it.error_code))

@@ -5,9 +5,8 @@ use highwater_conformance_history::operation::Node;
 use highwater_jute::quorum::{QuorumPacket, packet};
 use highwater_jute::request::PathRequest;
 use highwater_jute::{Id, OpCode, encode};
-use tokio::time::Instant;
 
-use super::wire::{Answers, LOOKING, Link, PATIENCE, QUIET, write_packet};
+use super::wire::{Answers, LOOKING, Link, Packet, QUIET, write_packet};
 use super::{LATER_ANSWER, LEADER, Peers, Played, same};
 
 pub(super) const SESSION_TIMEOUT_MS: i32 = 30_000;
@@ -31,22 +30,6 @@ fn forwarded(session: i64, xid: i32, op: OpCode, body: &[u8]) -> Vec<u8> {
 /// What a follower forwards when a client opens a session.
 fn create_session(session: i64) -> Vec<u8> {
     forwarded(session, 0, OpCode::CreateSession, &encode(&SESSION_TIMEOUT_MS))
-}
-
-/// Like [`Link::skip_to`], for a packet whose data begins with `prefix`. Also returns how many SYNCs came
-/// before it.
-async fn count_syncs(link: &mut Link, kind: i32, least: i64, prefix: &[u8]) -> Played<(i64, usize)> {
-    let (end, mut syncs) = (Instant::now() + PATIENCE, 0);
-    while Instant::now() < end {
-        match link.receive().await?.ok_or("the leader ended a connection")? {
-            (packet::SYNC, ..) => syncs += 1,
-            (found, zxid, data) if found == kind && zxid >= least && data.starts_with(prefix) => {
-                return Ok((zxid, syncs));
-            }
-            _ => {}
-        }
-    }
-    Err(format!("no packet of kind {kind} came for a follower's request"))
 }
 
 impl Peers {
@@ -89,9 +72,10 @@ impl Peers {
         links[0].1.send_bytes(&bytes).await?;
         let mut zxids = [0; 3];
         for ((session, _), zxid) in sessions.into_iter().zip(&mut zxids) {
-            let found = count_syncs(&mut links[0].1, packet::PROPOSAL, 0, &session.to_be_bytes()).await?;
-            same("the SYNCs before any proposal has a quorum", found.1, 0)?;
-            *zxid = found.0;
+            let opens = |it: &Packet| it.0 == packet::PROPOSAL && it.2.starts_with(&session.to_be_bytes());
+            let (proposal, syncs) = links[0].1.find("PROPOSAL", opens).await?;
+            same("the SYNCs before any proposal has a quorum", syncs, 0)?;
+            *zxid = proposal.1;
         }
         // One write, so that the leader may commit them all at once.
         let mut acks = Vec::new();
@@ -102,8 +86,9 @@ impl Peers {
             link.send_bytes(&acks).await?;
         }
         for (zxid, syncs) in zxids.into_iter().zip([0, 1, 2]) {
-            let found = count_syncs(&mut links[0].1, packet::COMMIT, zxid, &[]).await?;
-            same("the next session's COMMIT, and the SYNCs before it", found, (zxid, syncs))?;
+            let (commit, found) =
+                links[0].1.find("COMMIT", |it| it.0 == packet::COMMIT && it.1 >= zxid).await?;
+            same("the next session's COMMIT, and the SYNCs before it", (commit.1, found), (zxid, syncs))?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! A leader's snapshot already shows some of the transactions behind it. A client reads the result.
 
 use highwater_conformance_history::zookeeper::Op;
-use highwater_jute::connect::{ConnectRequest, ReplyHeader};
+use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader};
 use highwater_jute::data::{StatPersisted, perms};
 use highwater_jute::quorum::packet;
 use highwater_jute::request::PathRequest;
@@ -19,7 +19,7 @@ use super::wire::{PATIENCE, SIGNATURE, snapshot};
 use super::{Broken, Connection, Nemesis, Peers, Played, SERVER, Stop, frame, same, what, widen};
 use crate::workload::Requirement;
 use crate::workload::zookeeper::codec::error_name;
-use crate::workload::zookeeper::session::{read, write_request};
+use crate::workload::zookeeper::session::{exchange, read, write_request};
 
 const REPLAYS: Requirement =
     ("coordination/snapshot/2", "that replaying a transaction over a later state is harmless");
@@ -121,26 +121,23 @@ fn client_failed(broken: Broken) -> String {
 
 /// A client connects, and the leader commits the session that its server asks for.
 async fn open_session(leader: &mut Broadcast, address: &str) -> Played<Connection> {
-    let (mut bytes, end) = (Vec::new(), Instant::now() + PATIENCE);
-    let request = ConnectRequest { timeout: SESSION_TIMEOUT_MS, password: vec![0; 16], ..Default::default() };
-    frame(&mut bytes, |out| request.write(out));
+    let end = Instant::now() + PATIENCE;
     let mut client = Connection::open(SERVER, address, end).await.map_err(client_failed)?;
-    client.send(&bytes, end).await.map_err(client_failed)?;
-    let forwarded = loop {
-        match leader.link.receive().await?.ok_or("the connection ended before REQUEST")? {
-            (packet::REQUEST, _, data) => break data,
-            _ if Instant::now() > end => return Err("no REQUEST came".to_owned()),
-            _ => {}
-        }
+    let request = ConnectRequest { timeout: SESSION_TIMEOUT_MS, password: vec![0; 16], ..Default::default() };
+    let connect = exchange::<ConnectResponse>(&mut client, |out| request.write(out), end + PATIENCE);
+    let commit = async {
+        let ((.., forwarded), _) = leader.link.find("REQUEST", |it| it.0 == packet::REQUEST).await?;
+        let mut rest = &forwarded[..];
+        let (Ok(session), Ok(cxid)) = (i64::read(&mut rest), i32::read(&mut rest)) else {
+            return Err("a REQUEST came without a session and an xid".to_owned());
+        };
+        let txn = Txn::CreateSession(CreateSessionTxn { timeout: SESSION_TIMEOUT_MS });
+        leader.propose_for(session, cxid, txn);
+        leader.commit(leader.proposed);
+        leader.flush().await
     };
-    let mut rest = &forwarded[..];
-    let (Ok(session), Ok(cxid)) = (i64::read(&mut rest), i32::read(&mut rest)) else {
-        return Err("a REQUEST came without a session and an xid".to_owned());
-    };
-    leader.propose_for(session, cxid, Txn::CreateSession(CreateSessionTxn { timeout: SESSION_TIMEOUT_MS }));
-    leader.commit(leader.proposed);
-    leader.flush().await?;
-    client.receive(Instant::now() + PATIENCE).await.map_err(client_failed).map(|_| client)
+    tokio::try_join!(async { connect.await.map_err(client_failed) }, commit)?;
+    Ok(client)
 }
 
 /// A znode's ACL and stat, or the name of the error.

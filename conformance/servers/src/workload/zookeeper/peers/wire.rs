@@ -109,6 +109,9 @@ pub(super) fn snapshot(
     out
 }
 
+/// A packet's kind, zxid and data.
+pub(super) type Packet = (i32, i64, Vec<u8>);
+
 /// A connection between a leader and a learner.
 pub(super) struct Link(BufReader<TcpStream>);
 
@@ -167,7 +170,7 @@ impl Link {
     }
 
     /// The next packet's kind, zxid and data, or `None` if the connection ends.
-    pub(super) async fn receive(&mut self) -> Result<Option<(i32, i64, Vec<u8>)>, String> {
+    pub(super) async fn receive(&mut self) -> Result<Option<Packet>, String> {
         let read = timeout(PATIENCE, self.read()).await;
         read.map(Result::ok).map_err(|_| "no quorum packet came, and the connection stayed open".to_owned())
     }
@@ -188,10 +191,20 @@ impl Link {
 
     /// Passes over other packets, and over those before this zxid. Returns the packet's zxid.
     pub(super) async fn skip_to(&mut self, name: &str, kind: i32, least: i64) -> Result<i64, String> {
-        let end = Instant::now() + PATIENCE;
+        self.find(name, |(found, zxid, _)| *found == kind && *zxid >= least).await.map(|(packet, _)| packet.1)
+    }
+
+    /// The next packet that is wanted, and how many SYNCs came before it.
+    pub(super) async fn find(
+        &mut self,
+        name: &str,
+        is_wanted: impl Fn(&Packet) -> bool,
+    ) -> Result<(Packet, usize), String> {
+        let (end, mut syncs) = (Instant::now() + PATIENCE, 0);
         while Instant::now() < end {
             match self.receive().await?.ok_or_else(|| format!("the connection ended before {name}"))? {
-                (found, zxid, _) if found == kind && zxid >= least => return Ok(zxid),
+                packet if is_wanted(&packet) => return Ok((packet, syncs)),
+                (packet::SYNC, ..) => syncs += 1,
                 (packet::SNAP, ..) => _ = self.read_snapshot().await?,
                 _ => {}
             }
