@@ -82,7 +82,7 @@ BROKER = Subject(
             UNSEEN_FILES,
             r"/(view|trace|reconfigure|alter_configs|acls|(update_)?features|describe_\w+)\.rs$",
             # Not in the launch file's broker: ZooKeeper mode, several directories, the simulation, the client's assignors.
-            r"/zookeeper|/join/|/spread\.rs$|/(log_)?directories\.rs$|/assign_replicas|/simulated/|/shared/|/group/assign/",
+            r"/zookeeper|/join/|/spread\.rs$|/log/future|/(log_)?directories\.rs$|/assign_replicas|/simulated/|/shared/|/group/assign/",
             # Nor does it authenticate, authorize or limit its clients.
             r"/authorizer/|/(authentication|sasl|scram_credentials|security|principal|denied|requester|(client_)?quotas)\.rs$",
             # For data directories that Kafka or an earlier version wrote.
