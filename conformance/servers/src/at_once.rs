@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use highwater_conformance_suite::report::first_line;
 use highwater_conformance_suite::targets::Fault;
 
 use crate::ensemble::{runtime, wait_for_leader};
@@ -54,8 +55,7 @@ impl Starter {
         stop_own();
         self.try_two().map(|()| count).map_err(|fault| {
             let why = if let Fault::Broken(why) = fault { why } else { fault.to_string() };
-            let cause = why.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:");
-            refusal(&format!("beside another cluster, {}", cause.trim_end_matches('.')))
+            refusal(&format!("beside another cluster, {}", first_line(&why).trim_end_matches('.')))
         })
     }
 

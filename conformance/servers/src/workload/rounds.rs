@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Protocol;
 use highwater_conformance_history::{Anomaly, Findings, History};
+use highwater_conformance_suite::report::first_line;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadReport, WorkloadRequest};
 
@@ -315,10 +316,7 @@ impl Judge<'_> {
             .filter(is_new)
             .filter(|(clause, _)| clauses.insert(clause))
             .chain(unrecorded.filter(is_new))
-            .map(|(clause, found)| {
-                let line = found.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:");
-                format!("also violates {clause}: {line}")
-            })
+            .map(|(clause, found)| format!("also violates {clause}: {}", first_line(found)))
             .collect()
     }
 

@@ -91,6 +91,12 @@ fn was_played(verdict: Verdict) -> bool {
     !matches!(verdict, Verdict::Skip | Verdict::Inconclusive)
 }
 
+/// The first line of a message, without the words that announce a server's log.
+#[doc(hidden)]
+pub fn first_line(message: &str) -> &str {
+    message.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:")
+}
+
 /// Lists the failures, worst first, with the command that draws the worst one.
 pub(super) fn failures(report: &Report) -> String {
     let mut failed = worst_first(report);
@@ -99,7 +105,7 @@ pub(super) fn failures(report: &Report) -> String {
     for (place, case) in failed.iter().take(FAILURES_NAMED).enumerate() {
         let label = if place == 0 { "worst failure" } else { "also failed" };
         let what = match &case.failure {
-            Some(failure) if case.is_explored() => &failure.found,
+            Some(failure) if case.is_explored() => first_line(&failure.found),
             _ => &case.title,
         };
         let clause = case.failure.as_ref().and_then(|failure| failure.invariant.as_deref());

@@ -215,8 +215,8 @@ fn failure(report: &Report, case: &CaseReport, failure: &Failure, diagrams: &mut
         section class={ "failure " (class(case)) } {
             h3 { span class="target" { (subject(report)) } ": " (case.verdict.word()) }
             dl {
-                div { dt { "Step" } dd { code { (clean(&failure.step)) } } }
-                div { dt { "Found" } dd { (clean(&failure.found)) } }
+                div { dt { "Step" } dd { code { (lines(&failure.step)) } } }
+                div { dt { "Found" } dd { (lines(&failure.found)) } }
                 div { dt { "Expected" } dd { (clean(&failure.expected)) } }
                 @if let Some(invariant) = &failure.invariant { div { dt { "Invariant" } dd { code { (invariant) } } } }
                 div { dt { "Repeat" } dd { code { (clean(&case.repeat)) } } }
@@ -224,6 +224,10 @@ fn failure(report: &Report, case: &CaseReport, failure: &Failure, diagrams: &mut
             @if let Some(story) = &case.story { div class="diagram" { (PreEscaped(diagram(story, *diagrams))) } }
         }
     }
+}
+
+fn lines(text: &str) -> Markup {
+    html! { @for (place, line) in text.lines().enumerate() { @if place > 0 { br; } (clean(line)) } }
 }
 
 fn class(case: &CaseReport) -> &'static str {
@@ -268,6 +272,15 @@ mod tests {
         assert!(page.contains("exec:a &lt;b&gt;") && !page.contains("exec:a <b>"), "{page}");
         assert!(page.contains("<details id=\"KE-01\" open>"), "{page}");
         assert!(page.contains("highwater conformance --target t --seed 1 KE-01"), "{page}");
+    }
+
+    #[test]
+    fn failure_keeps_its_lines() {
+        let mut failed = case("KE-01", RequirementLevel::Must, Verdict::Fail, true);
+        let failure = failed.failure.as_mut().unwrap();
+        (failure.step, failure.found) = ("kill n1\nstart n1".to_owned(), "n1 exited\n<b>".to_owned());
+        let page = render(&[report(vec![failed])]).expect("a page");
+        assert!(page.contains("kill n1<br>start n1") && page.contains("n1 exited<br>&lt;b&gt;"), "{page}");
     }
 
     #[test]

@@ -16,4 +16,4 @@ pub mod html;
 pub mod junit;
 pub mod terminal;
 
-pub use closing::worst_first;
+pub use closing::{first_line, worst_first};

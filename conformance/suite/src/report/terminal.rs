@@ -116,7 +116,9 @@ pub fn failure(case: &CaseReport) -> String {
     let word = case.verdict.word().to_uppercase();
     let mut text = format!("{style}{word}{style:#}  {BOLD}{}{BOLD:#}  {}\n", case.id, clean(&case.title));
     let mut line = |name: &str, what: &str| {
-        let _ = writeln!(text, "  {name:<10}{}", clean(what));
+        for (place, what) in what.split('\n').enumerate() {
+            let _ = writeln!(text, "  {:<10}{}", if place == 0 { name } else { "" }, clean(what));
+        }
     };
     if !case.clauses.is_empty() {
         line("clauses", &case.clauses.join(" "));
@@ -126,17 +128,15 @@ pub fn failure(case: &CaseReport) -> String {
     }
     if let Some(failure) = &case.failure {
         let at = if failure.line > 0 { format!("line {}: ", failure.line) } else { String::new() };
-        for (place, text) in format!("{at}{}", failure.step).split('\n').enumerate() {
-            line(if place == 0 { "step" } else { "" }, text);
-        }
+        line("step", &format!("{at}{}", failure.step));
         line("found", &failure.found);
         line("expected", &failure.expected);
         if let Some(invariant) = &failure.invariant {
             line("invariant", invariant);
         }
     }
-    for (place, text) in case.because.iter().flat_map(|because| because.split('\n')).enumerate() {
-        line(if place == 0 { "because" } else { "" }, text);
+    if let Some(because) = &case.because {
+        line("because", because);
     }
     if case.verdict == Verdict::Fail && !case.violates {
         let at_stake = match case.demand {
@@ -250,6 +250,16 @@ target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
     fn run_in_which_nothing_was_played_says_so() {
         let output = plain(&report(vec![case("KH-01", RequirementLevel::Must, Verdict::Skip, false)]));
         assert!(output.ends_with("1 case: 1 skip: incomplete: nothing was played\n"), "{output}");
+    }
+
+    #[test]
+    fn log_of_a_server_keeps_its_lines_and_stays_out_of_the_summary() {
+        let mut exited = case("workload-kafka", RequirementLevel::Must, Verdict::Fail, true);
+        exited.failure.as_mut().unwrap().found = "n1 exited. Its last lines:\n  | one\n  | two".to_owned();
+        let output = plain(&report(vec![exited]));
+        let found = "  found     n1 exited. Its last lines:\n              | one\n              | two\n";
+        assert!(output.contains(found), "{output}");
+        assert!(output.contains("worst failure  workload-kafka  n1 exited. (breaks"), "{output}");
     }
 
     #[test]
