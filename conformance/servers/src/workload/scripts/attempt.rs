@@ -42,6 +42,8 @@ pub(in crate::workload) enum Stage {
     Busy,
     /// Still no fault, and most scripts have ended or wait for a later stage. So it suits short timeouts.
     Quiet,
+    /// Still no fault, and no other script runs. So no change of the metadata makes up for a step that a server has missed.
+    Idle,
     /// [`Roles::lagging`] runs, but its leaders do not hear it.
     Lagging,
     /// That node is heard again, and [`Roles::isolated`] has just been cut off from the others. Clients still reach it.
@@ -64,6 +66,7 @@ impl Stage {
     pub(super) fn words(self) -> &'static str {
         match self {
             Self::Healthy | Self::Busy | Self::Quiet => "",
+            Self::Idle => ", while no topic changes",
             Self::Lagging => ", while a follower lags",
             Self::Isolated => ", while a node is cut off",
             Self::Rejoined => ", after a node was cut off",

@@ -93,7 +93,7 @@ pub(super) async fn play<W: Scripted>(
         };
         tasks.push(context.statuses.spawn(name, task));
     }
-    for stage in [Stage::Healthy, Stage::Busy, Stage::Quiet] {
+    for stage in [Stage::Healthy, Stage::Busy, Stage::Quiet, Stage::Idle] {
         stages.enter(stage, None).await?;
     }
     if let Some(roles) = roles {

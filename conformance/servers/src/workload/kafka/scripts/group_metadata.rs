@@ -96,6 +96,23 @@ pub(super) async fn unequal_members(s: &mut Script) -> Step {
     s.ok("a topic that is no longer subscribed", s.delete_offset()).await
 }
 
+/// Assignments follow the members alone. Any new topic would make the coordinator look at the group again.
+pub(super) async fn unchanged_topics(s: &mut Script) -> Step {
+    s.create_consumer_group(2).await?;
+    let mut second = s.other("second");
+    second.create_partitions(1).await?;
+    s.await_stage(Stage::Idle).await?;
+    let [mut named, mut pattern] = ["a", "b"].map(|id| Consumer::new(s, id));
+    s.settle(&mut [&mut named], &[2]).await?;
+    // Kafka would resolve a second pattern only after 10 s.
+    (pattern.join.subscribed_topic_names, pattern.join.subscribed_topic_regex) = (None, Some(s.name.clone()));
+    s.settle(&mut [&mut named, &mut pattern], &[1, 1]).await?;
+    let names = Some(vec![s.name.clone(), second.name]);
+    named.send(s, Heartbeat { subscribed_topic_names: names, ..named.bare(named.epoch) }).await?;
+    s.ok("leaving", pattern.bare(LEAVE)).await?;
+    s.settle(&mut [&mut named], &[3]).await
+}
+
 /// Two members share a pattern, and outvote the third on the assignor.
 pub(super) async fn shared_pattern(s: &mut Script) -> Step {
     s.create_consumer_group(1).await?;

@@ -224,7 +224,7 @@ impl Scripted for Kafka {
         REPLICAS => lost_broker::{crashed_replica};
         REPLICAS => moves::{leader_throttle, follower_throttle, cancelled_move, shrinking_move, returned_replica};
         REPLICAS => quorum::{described_quorum, deposed_controller, missed_metadata, restored_metadata};
-        GROUPS => group_metadata::{unequal_members, shared_pattern, consumer_expiry};
+        GROUPS => group_metadata::{unequal_members, shared_pattern, consumer_expiry, unchanged_topics};
         GROUPS => group_fences::{classic_fences, consumer_fences};
         GROUPS => revocations::{widened_revocation, abandoned_revocation, static_revocation};
         GROUPS => several::{several_groups};
