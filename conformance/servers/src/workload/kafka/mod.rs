@@ -14,6 +14,7 @@ mod epochs;
 mod errors;
 mod flushed_topics;
 mod hanging;
+mod internal_replicas;
 mod isr_changes;
 mod last_settings;
 mod lookups;
@@ -421,6 +422,7 @@ impl Workload for Kafka {
         }
         // The faults on the coordinators' topics pass over one that the view lacks.
         view::refresh(&kafka.shared).await;
+        internal_replicas::check(&kafka)?;
         kafka.spawn_clients();
         epochs::start(&mut kafka);
         reassignments::start(&mut kafka).await;

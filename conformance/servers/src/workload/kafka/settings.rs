@@ -8,6 +8,7 @@ use super::{MEMBERS_MAX, consumer_members};
 
 pub(super) const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 pub(super) const TASK_DELAY: &str = "log.initial.task.delay.ms";
+pub(super) const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 pub(super) const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 pub(super) const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 pub(super) const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
@@ -38,14 +39,15 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
     let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
     let mut all = vec![
         ("offsets.topic.num.partitions", "3".to_owned()),
-        ("offsets.topic.replication.factor", nodes.min(3).to_string()),
+        (OFFSETS_REPLICAS, nodes.min(3).to_string()),
         ("group.min.session.timeout.ms", "500".to_owned()),
         (CONSUMER_SESSION, consumer_members::TIMEOUT_MS.to_string()),
         ("group.consumer.min.session.timeout.ms", "500".to_owned()),
         ("group.consumer.heartbeat.interval.ms", "200".to_owned()),
         ("group.consumer.min.heartbeat.interval.ms", "200".to_owned()),
         ("transaction.state.log.num.partitions", "3".to_owned()),
-        (TRANSACTION_REPLICAS, nodes.min(3).to_string()),
+        // The two factors differ only where the larger leaves a broker to move to.
+        (TRANSACTION_REPLICAS, if nodes > 4 { 4 } else { nodes.min(3) }.to_string()),
         ("transaction.state.log.min.isr", nodes.min(3).div_ceil(2).to_string()),
         ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "300".to_owned()),
         (TASK_DELAY, "500".to_owned()),
