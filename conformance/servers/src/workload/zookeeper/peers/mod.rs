@@ -16,6 +16,7 @@ mod kills;
 mod late_flushes;
 mod new_files;
 mod notifications;
+mod proposals;
 mod recovered_tails;
 mod retries;
 mod roles;
@@ -218,6 +219,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
         let step = what("take a request in pieces, and answer syncs in their turn");
         nemesis.require(COMMITS_IN_TIME, &step, async || peers.request_in_pieces().await).await?;
+        peers.read_proposals(nemesis).await?;
         peers.send_invalid_packets(nemesis, client_address).await?;
         peers.try_roles(nemesis, client_address).await?;
         record("played-epoch-files", peers.lose_epoch_files(nemesis).await?);

@@ -417,7 +417,7 @@ pub(super) fn exists(path: &str) -> Request {
     Request::Exists(reading(path))
 }
 
-pub(super) fn creation(path: &str, mode: CreateMode) -> CreateRequest {
+pub(in crate::workload::zookeeper) fn creation(path: &str, mode: CreateMode) -> CreateRequest {
     CreateRequest {
         path: path.to_owned(),
         data: Some(b"first".to_vec()),
@@ -430,7 +430,7 @@ pub(super) fn create(path: &str) -> Request {
     create_as(path, CreateMode::Persistent)
 }
 
-pub(super) fn create_as(path: &str, mode: CreateMode) -> Request {
+pub(in crate::workload::zookeeper) fn create_as(path: &str, mode: CreateMode) -> Request {
     let request = creation(path, mode);
     if mode == CreateMode::Container { Request::CreateContainer(request) } else { Request::Create(request) }
 }
@@ -444,23 +444,23 @@ pub(super) fn create_guarded(path: &str, acl: &str) -> Request {
     Request::Create(CreateRequest { acl: parse_acl(acl), ..creation(path, CreateMode::Persistent) })
 }
 
-pub(super) fn delete(path: &str) -> Request {
+pub(in crate::workload::zookeeper) fn delete(path: &str) -> Request {
     Request::Delete(DeleteRequest { path: path.to_owned(), version: -1 })
 }
 
-pub(super) fn set(path: &str) -> Request {
+pub(in crate::workload::zookeeper) fn set(path: &str) -> Request {
     Request::SetData(SetDataRequest { path: path.to_owned(), data: Some(b"next".to_vec()), version: -1 })
 }
 
-pub(super) fn set_acl(path: &str, acl: &str) -> Request {
+pub(in crate::workload::zookeeper) fn set_acl(path: &str, acl: &str) -> Request {
     Request::SetAcl(SetAclRequest { path: path.to_owned(), acl: parse_acl(acl), version: -1 })
 }
 
-pub(super) fn check(path: &str, version: i32) -> Request {
+pub(in crate::workload::zookeeper) fn check(path: &str, version: i32) -> Request {
     Request::Check(CheckRequest { path: path.to_owned(), version })
 }
 
-pub(super) fn multi<const N: usize>(ops: [Request; N]) -> Request {
+pub(in crate::workload::zookeeper) fn multi<const N: usize>(ops: [Request; N]) -> Request {
     Request::Multi(MultiRequest { ops: ops.into() })
 }
 

@@ -29,6 +29,7 @@ use super::ZooKeeper;
 use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
+pub(super) use client::{check, create_as, creation, delete, multi, set, set_acl};
 pub(super) use words::{metric, number};
 
 /// Earlier releases lack some requests, and check fewer ACLs.
