@@ -86,12 +86,12 @@ pub(super) async fn pending_expansion(s: &mut Script) -> Step {
     s.create_in_sync(&[spare], "2").await?;
     s.await_stage(Stage::Lagging).await?;
     s.add_follower([spare, lagging]).await?;
-    join_from_behind(s, lagging).await?;
+    join_from_behind(s, [spare, lagging]).await?;
     // The real follower lacks what was committed in its name.
     s.ok("a topic", s.delete_topic()).await
 }
 
-async fn join_from_behind(s: &mut Script, follower: Node) -> Step {
+async fn join_from_behind(s: &mut Script, [leader, follower]: [Node; 2]) -> Step {
     for offset in 1..4 {
         s.append_uncommitted("a", offset).await?;
     }
@@ -103,7 +103,6 @@ async fn join_from_behind(s: &mut Script, follower: Node) -> Step {
             s.fetch_as(follower, offset).await?;
         }
         same("the end while the confirmed ISR is too small", s.offset(LATEST).await?, 1)?;
-        let leader = s.attempt.roles()?.spare;
         let code = s.write_once(leader, SHORT_MS).await?;
         same("a write while the confirmed ISR is too small", code, Some(ErrorCode::NOT_ENOUGH_REPLICAS))?;
         s.ok("a lower minimum", s.alter(SET, MIN_ISR, "1")).await?;
@@ -112,7 +111,17 @@ async fn join_from_behind(s: &mut Script, follower: Node) -> Step {
         same("the end with a proposed follower", s.offset(LATEST).await?, 2)?;
     }
     drop(rule);
-    eventually!(s, "the moves with a follower at the high watermark", s.reassignments().await?, Vec::new());
+    eventually!(
+        s,
+        "the moves with a follower at the high watermark",
+        {
+            // After another script's INELIGIBLE_REPLICA, only a further fetch brings a new proposal.
+            let end = s.offset(LATEST).await?;
+            s.once(leader, s.follower_fetch((follower, -1), end, (0, 0)), LONG_MS).await?;
+            s.reassignments().await?
+        },
+        Vec::new()
+    );
     Ok(())
 }
 
