@@ -91,6 +91,20 @@ fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
 }
 
 #[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn broker_that_rewrites_a_file_in_place_is_killed_while_it_is_empty() {
+    let home = scratch("home");
+    let script =
+        "command = '''cd {{data}}; [ ! -e state ] || [ -s state ] || { echo my state is empty; exit 7; }
+        while echo sound > state; do sleep 0.05; done & exec {{program}} broker {{dir}}/server.properties'''";
+    let file = REFERENCE.replace(START, script).replace("power_loss", "#");
+    fs::write(home.join("mine.toml"), file).expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --sequence crash-points --fail-fast";
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    contains(&text(&output), &["created or emptied data/state", "my state is empty", "clients/recovery/2"]);
+}
+
+#[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_hangs_after_a_kill_ends_the_run_and_is_not_left_running() {
     let home = scratch("home");

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_conformance_history::operation::{Action, Fault, Node, Protocol};
-use highwater_supervisor::{DiskError, Stall, Tree};
+use highwater_supervisor::{DiskError, FileChange, Stall, Tree};
 use scopeguard::ScopeGuard;
 use tokio::time::{Instant, sleep};
 
@@ -122,15 +122,47 @@ impl<P: Protocol> Disk<P> {
         Some(self.record(Action::Stall, stall, |count| format!("calls on files that were delayed: {count}")))
     }
 
+    /// Holds a thread right after the first change in its directory that is `chosen`.
+    pub(super) fn hold_after_change(
+        &self,
+        time: Duration,
+        mut chosen: impl FnMut(FileChange, &Path) -> bool + Send + 'static,
+    ) -> Option<RecordedStall> {
+        let (directory, found) = (self.real_directory(), Arc::new(OnceLock::new()));
+        let noted = Arc::clone(&found);
+        let holds = move |change, path: &Path| {
+            let path = path.strip_prefix(&directory).ok().filter(|path| chosen(change, path));
+            path.map(|path| noted.get_or_init(|| (change, path.to_owned()))).is_some()
+        };
+        let stall = Stall::after_change(&self.processes, time, Box::new(holds));
+        let stall = stall.map_err(|error| self.leave_out("crash points", &error)).ok()?;
+        Some(self.record(Action::Stall, stall, move |_| match found.get() {
+            Some((change, path)) => {
+                let deed = match change {
+                    FileChange::Create => "created or emptied",
+                    FileChange::Rename => "renamed a file to",
+                    FileChange::Truncate => "set the length of",
+                    FileChange::Remove => "removed",
+                    _ => "changed",
+                };
+                format!("a thread was held right after it {deed} {}", path.display())
+            }
+            None => "its calls were traced, and none was held".to_owned(),
+        }))
+    }
+
+    /// The kernel names open files without symbolic links.
+    fn real_directory(&self) -> PathBuf {
+        self.directory.canonicalize().unwrap_or_else(|_| self.directory.clone())
+    }
+
     /// Fails the calls on the files in its directory that are `chosen`. The node may then exit or stop serving, so it must be killed.
     pub(super) fn fail(
         &self,
         error: DiskError,
         mut chosen: impl FnMut(&Path) -> bool + Send + 'static,
     ) -> Option<RecordedStall> {
-        // The kernel names open files without symbolic links.
-        let directory = self.directory.canonicalize().unwrap_or_else(|_| self.directory.clone());
-        let first = Arc::new(OnceLock::new());
+        let (directory, first) = (self.real_directory(), Arc::new(OnceLock::new()));
         let (noted, node, allowed_exits) = (Arc::clone(&first), self.node, self.allowed_exits.clone());
         let fails = move |path: &Path| {
             let Some(path) = path.strip_prefix(&directory).ok().filter(|path| chosen(path)) else {

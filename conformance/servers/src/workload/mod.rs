@@ -12,6 +12,7 @@
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
 mod corruption;
+mod crash_points;
 mod deadline;
 mod disk;
 mod disk_errors;
@@ -37,6 +38,7 @@ mod throttle;
 mod zookeeper;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,6 +50,7 @@ use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation;
+use highwater_supervisor::FileChange;
 
 use crate::launch::scope::LaterSettings;
 use crate::{Launch, Simulated};
@@ -350,6 +353,11 @@ trait Workload: Sized {
 
     /// For this long, the clients make the nodes create and remove more files than usual.
     fn churn_files(&self, _: Duration) {}
+
+    /// Whether the node with this `{{dir}}` may be killed right after it has changed that file.
+    fn survives_crash(_directory: &Path, _: FileChange, _file: &Path) -> bool {
+        true
+    }
 
     /// Called after the last fault. The clients stop causing trouble of their own.
     fn end_faults(&self) {}

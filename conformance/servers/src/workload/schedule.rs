@@ -14,7 +14,7 @@ use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Completed, Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses,
-    Stop, Workload, disk_errors, early_end, resets, slow_disk,
+    Stop, Workload, crash_points, disk_errors, early_end, resets, slow_disk,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -126,7 +126,9 @@ fn possible<W: Workload>(
         let needs_proxies =
             matches!(sequence, Sequence::Messages | Sequence::Resets | Sequence::UnheardFollower);
         let lack = match sequence {
-            Sequence::StalledDisk | Sequence::SlowDisk => nemesis.disk(nemesis.all()[0]).err(),
+            Sequence::StalledDisk | Sequence::SlowDisk | Sequence::CrashPoints => {
+                nemesis.disk(nemesis.all()[0]).err()
+            }
             Sequence::DiskErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
             _ => None,
         };
@@ -361,6 +363,17 @@ impl<W: Workload> Schedule<'_, '_, W> {
             }
         }
         Ok(Err("the cluster did not stay healthy".into()))
+    }
+
+    /// Draws one of two nodes of a healthy cluster. Half of the time it is cut off, and has missed an election or some writes.
+    async fn draw_maybe_isolated(&mut self, role: &str, leader: Node, follower: Node) -> Result<Node, Stop> {
+        self.await_health().await?;
+        let node = self.any(&[leader, follower]);
+        if self.nemesis.all().len() > 1 && self.nemesis.can(Links) && self.rng.bool() {
+            self.nemesis.isolate(&[node])?;
+            self.await_failover(if node == leader { role } else { "" }, node).await?;
+        }
+        Ok(node)
     }
 
     /// Clients read what a node's own files have, before another fault has it synchronise again.
@@ -603,13 +616,15 @@ impl<W: Workload> Schedule<'_, '_, W> {
             }
             Sequence::StalledDisk => completed = self.stall_disks(&role, leader, follower).await?,
             Sequence::SlowDisk => {
-                self.await_health().await?;
-                let node = self.any(&[leader, follower]);
-                if self.nemesis.can(Links) && self.rng.bool() {
-                    self.nemesis.isolate(&[node])?;
-                    self.await_failover(if node == leader { &role } else { "" }, node).await?;
-                }
+                let node = self.draw_maybe_isolated(&role, leader, follower).await?;
                 completed = slow_disk::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                self.recover().await?;
+            }
+            Sequence::CrashPoints => {
+                let node = self.draw_maybe_isolated(&role, leader, follower).await?;
+                let played = self.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default();
+                completed =
+                    crash_points::play(self.workload, self.nemesis, node, &played, &mut self.rng).await?;
                 self.recover().await?;
             }
             Sequence::DiskErrors => {

@@ -8,6 +8,7 @@ use fastrand::Rng;
 use highwater_conformance_suite::targets::Capability;
 use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Processes};
 
+use super::crash_points;
 use super::recorder::lock;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +45,8 @@ pub(super) enum Sequence {
     SlowDisk,
     /// Writes or flushes of one node fail.
     DiskErrors,
+    /// A node is killed between two calls on its files, several times.
+    CrashPoints,
     /// Random links are cut.
     Partition,
     /// The leader is cut off with as many nodes as are no quorum, and one of those may restart.
@@ -78,6 +81,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::StalledDisk, "stalled-disk", 1, &[Processes], 3),
     (Sequence::SlowDisk, "slow-disk", 1, &[Processes], 3),
     (Sequence::DiskErrors, "disk-errors", 1, &[Processes], 3),
+    (Sequence::CrashPoints, "crash-points", 1, &[Processes], 4),
     (Sequence::Partition, "partition", 2, &[Links], 2),
     (Sequence::Minority, "minority", 4, &[Links], 1),
     (Sequence::CleanRestart, "clean-restart", 1, &[GracefulStop], 1),
@@ -93,11 +97,16 @@ pub(super) struct Turns {
     next_rule: AtomicUsize,
     /// How often each has begun on a cluster that can lose a node.
     begun: Mutex<BTreeMap<Sequence, usize>>,
+    pub(super) crash_points: crash_points::Played,
 }
 
 impl Turns {
     pub(super) fn new(seed: u64) -> Self {
-        Self { next_rule: Rng::with_seed(seed).usize(..1000).into(), begun: Mutex::default() }
+        Self {
+            next_rule: Rng::with_seed(seed).usize(..1000).into(),
+            begun: Mutex::default(),
+            crash_points: crash_points::Played::default(),
+        }
     }
 
     pub(super) fn next_rule<T: Copy>(&self, rules: &[T]) -> Option<T> {

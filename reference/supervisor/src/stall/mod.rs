@@ -1,8 +1,10 @@
-//! Holds the flushes of a command's processes, as a stalled disk does, or delays or fails their calls on files. Their other threads go on.
+//! Holds the flushes of a command's processes, as a stalled disk does, or holds, delays or fails their calls on files. Their other threads go on.
 //!
 //! A thread of ours traces their system calls, and leaves each thread stopped that enters a flush. The kernel resumes them all when
 //! that thread ends. So nothing is traced outside a stall, and the program needs no change.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod changes;
 #[cfg(target_os = "linux")]
 mod delays;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -30,6 +32,22 @@ pub enum DiskError {
     /// Flushes are not carried out, and get `EIO`.
     FailedFlush,
 }
+
+/// What a call has done to a file or a directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum FileChange {
+    /// It is new, or was emptied as it was opened.
+    Create,
+    /// It has got this name, by a rename or a link.
+    Rename,
+    /// Its length was set.
+    Truncate,
+    /// It is gone.
+    Remove,
+}
+
+type ChooseChange = Box<dyn FnMut(FileChange, &Path) -> bool + Send>;
 
 /// It ends by itself after its time, when it is dropped, and when a process is paused or gets a real-time signal.
 #[derive(Debug)]
@@ -90,6 +108,20 @@ impl Stall {
         #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
         {
             _ = (tree, time, chosen, error);
+            Err(io::Error::other("it needs Linux on x86-64"))
+        }
+    }
+
+    /// Holds one thread, as it returns from the first change that is `chosen`. A kill then comes before that thread's next call.
+    ///
+    /// # Errors
+    /// If no thread can be traced.
+    pub fn after_change(tree: &Tree, time: Duration, chosen: ChooseChange) -> io::Result<Self> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return tracer::spawn(tree, time, changes::Changes::new(chosen));
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        {
+            _ = (tree, time, chosen);
             Err(io::Error::other("it needs Linux on x86-64"))
         }
     }

@@ -108,6 +108,14 @@ pub(super) fn metadata_folder(files: &dyn Files) -> Option<String> {
     folders_with(files, |name| snapshot::parse_name(name).is_some()).pop().map(|it| it.0)
 }
 
+/// Whether a ZooKeeper server has accepted an epoch that is not yet its current one.
+pub(super) fn is_between_epochs(files: &dyn Files) -> bool {
+    folders_with(files, |name| name == "acceptedEpoch").iter().any(|(folder, _)| {
+        let read = |name| files.read(&join(folder, name)).ok();
+        read("acceptedEpoch") != read("currentEpoch")
+    })
+}
+
 /// The first zxids of a server's log files.
 pub(super) fn zookeeper_logs(files: &dyn Files) -> BTreeSet<u64> {
     let names = folders_with(files, |name| zxid(name, "log.").is_some()).into_iter().flat_map(|it| it.1);

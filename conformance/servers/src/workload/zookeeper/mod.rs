@@ -23,6 +23,7 @@ mod settings;
 mod snapshots;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -30,12 +31,13 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_conformance_history::operation::{Node, Outcome};
 use highwater_conformance_history::zookeeper::{Leader, Op};
+use highwater_supervisor::FileChange;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::message_rules::Cause;
 use super::recorder::lock;
-use super::{Completed, Context, Nemesis, Stop, Workload, early_end};
+use super::{Completed, Context, Nemesis, Stop, Workload, early_end, files};
 use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
@@ -309,6 +311,14 @@ impl Workload for ZooKeeper {
             true => Ok(()),
             false => Err(format!("{leaders} servers lead")),
         }
+    }
+
+    /// ZooKeeper 3.9.5 stores transactions of a new epoch before `currentEpoch`, and does not start without it.
+    fn survives_crash(directory: &Path, change: FileChange, file: &Path) -> bool {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let may_follow_transactions = matches!(change, FileChange::Create | FileChange::Rename)
+            && ["log.", "snapshot.", "currentEpoch."].iter().any(|start| name.starts_with(start));
+        !(may_follow_transactions && files::is_between_epochs(&directory.to_owned()))
     }
 
     fn served_without(&self, lost: Node) -> Vec<String> {

@@ -1,0 +1,154 @@
+//! Holds a thread right after a call that has changed a directory or a file's length. This reads the registers of x86-64.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use nix::libc::{self, user_regs_struct as Registers};
+use nix::sys::ptrace;
+use nix::unistd::Pid;
+
+use super::tracer::{Handler, hold, path_of};
+use super::{ChooseChange, FileChange};
+
+/// The directory argument of the calls that have none.
+const WORKING_DIRECTORY: u64 = libc::AT_FDCWD as u64;
+
+pub(super) struct Changes {
+    /// `None` once a thread is held.
+    chosen: Option<ChooseChange>,
+}
+
+impl Changes {
+    pub(super) fn new(chosen: ChooseChange) -> Self {
+        Self { chosen: Some(chosen) }
+    }
+}
+
+impl Handler for Changes {
+    fn stopped(&mut self, thread: Pid, count: &dyn Fn()) -> nix::Result<()> {
+        let Some(chosen) = &mut self.chosen else { return ptrace::cont(thread, None) };
+        if !change_of(thread, &ptrace::getregs(thread)?).is_some_and(|(change, path)| chosen(change, &path)) {
+            return ptrace::syscall(thread, None);
+        }
+        self.chosen = None;
+        count();
+        hold(thread)
+    }
+}
+
+/// What the call has done that a thread is leaving.
+fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)> {
+    let &Registers { rax: result, rdi: first, rsi: second, rdx: third, r10: fourth, .. } = registers;
+    // The kernel presets an error before it runs a call.
+    if result.cast_signed() < 0 {
+        return None;
+    }
+    let (change, directory, name) = match registers.orig_rax.cast_signed() {
+        libc::SYS_open => return opened(thread, second, result),
+        libc::SYS_openat => return opened(thread, third, result),
+        libc::SYS_creat => return opened(thread, libc::O_CREAT as u64, result),
+        libc::SYS_ftruncate => return Some((FileChange::Truncate, path_of(thread, first)?)),
+        libc::SYS_truncate => (FileChange::Truncate, WORKING_DIRECTORY, first),
+        libc::SYS_mkdir => (FileChange::Create, WORKING_DIRECTORY, first),
+        libc::SYS_mkdirat => (FileChange::Create, first, second),
+        libc::SYS_rename | libc::SYS_link => (FileChange::Rename, WORKING_DIRECTORY, second),
+        libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => (FileChange::Rename, third, fourth),
+        libc::SYS_unlink | libc::SYS_rmdir => (FileChange::Remove, WORKING_DIRECTORY, first),
+        libc::SYS_unlinkat => (FileChange::Remove, first, second),
+        _ => return None,
+    };
+    Some((change, path_at(thread, directory, name)?))
+}
+
+/// Servers also pass `O_CREAT` for files that they have, so only an empty one counts.
+fn opened(thread: Pid, flags: u64, descriptor: u64) -> Option<(FileChange, PathBuf)> {
+    let may_create = flags & (libc::O_CREAT | libc::O_TRUNC) as u64 != 0;
+    let path = may_create.then(|| path_of(thread, descriptor))??;
+    fs::metadata(&path)
+        .is_ok_and(|file| file.is_file() && file.len() == 0)
+        .then_some((FileChange::Create, path))
+}
+
+/// The path at an address in the thread's memory, without symbolic links in its directory.
+fn path_at(thread: Pid, directory: u64, address: u64) -> Option<PathBuf> {
+    let mut bytes = [0; libc::PATH_MAX as usize];
+    // It ends short at a page that is not mapped.
+    let length = File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
+    let name = Path::new(OsStr::from_bytes(bytes[..length].split(|byte| *byte == 0).next()?));
+    // The upper half of an `int` is arbitrary.
+    let path = match directory as i32 {
+        _ if name.is_absolute() => name.to_owned(),
+        libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok()?.join(name),
+        descriptor => path_of(thread, descriptor.try_into().ok()?)?.join(name),
+    };
+    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::FileChange::{Create, Remove, Rename, Truncate};
+    use super::*;
+    use crate::process::tests::until;
+    use crate::{Process, Stall};
+
+    /// Its append and its second `rm` change neither a directory nor the length of an open file.
+    const WRITER: &str = r#"echo old > state; ln -s . link; touch ready; until [ -e go ]; do sleep 0.01; done
+        mkdir folder; echo new > state; echo more >> state; mv state "$PWD/link/folder/moved"
+        truncate -s 1 folder/moved; rm -r folder; rm -f folder; touch done"#;
+
+    const CHANGES: [(FileChange, &str); 7] = [
+        (Create, "folder"),
+        (Create, "state"),
+        (Rename, "folder/moved"),
+        (Truncate, "folder/moved"),
+        (Remove, "folder/moved"),
+        (Remove, "folder"),
+        (Create, "done"),
+    ];
+
+    /// Holds the writer at the first change that is `last`, and returns the changes so far.
+    fn held_at(
+        last: (FileChange, &'static str),
+    ) -> (Vec<(FileChange, PathBuf)>, Stall, Process, tempfile::TempDir) {
+        let folder = tempfile::tempdir().unwrap();
+        let process = Process::start(Command::new("sh").args(["-c", WRITER]).current_dir(&folder)).unwrap();
+        until("it runs", || folder.path().join("ready").exists());
+        let (root, (sender, seen)) = (folder.path().canonicalize().unwrap(), mpsc::channel());
+        let chosen = move |change, path: &Path| {
+            let path = path.strip_prefix(&root).unwrap();
+            sender.send((change, path.to_owned())).unwrap();
+            (change, path) == (last.0, Path::new(last.1))
+        };
+        let stall = Stall::after_change(process.tree(), Duration::from_secs(600), Box::new(chosen)).unwrap();
+        fs::write(folder.path().join("go"), "").unwrap();
+        until("it is held", || stall.held() > 0);
+        (seen.try_iter().collect(), stall, process, folder)
+    }
+
+    #[test]
+    fn each_change_is_seen_once_under_its_real_path() {
+        assert_eq!(held_at((Create, "done")).0, CHANGES.map(|(change, path)| (change, PathBuf::from(path))));
+    }
+
+    #[test]
+    fn kill_finds_a_file_that_is_rewritten_in_place_empty() {
+        let (_, _stall, mut process, folder) = held_at((Create, "state"));
+        process.kill().unwrap();
+        assert_eq!(fs::read_to_string(folder.path().join("state")).unwrap(), "");
+    }
+
+    #[test]
+    fn thread_goes_on_when_the_stall_ends() {
+        let (_, stall, _process, folder) = held_at((Rename, "folder/moved"));
+        assert_eq!(fs::read_to_string(folder.path().join("folder/moved")).unwrap(), "new\nmore\n");
+        drop(stall);
+        until("it ends", || folder.path().join("done").exists());
+    }
+}
