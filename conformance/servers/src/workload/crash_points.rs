@@ -2,16 +2,18 @@
 //!
 //! These moments last microseconds, so kills at random times miss them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
-use highwater_supervisor::FileChange;
-use tokio::time::timeout;
+use highwater_supervisor::{FileChange, Stall};
+use tokio::time::{sleep, timeout};
 
+use super::deadline::POLL;
+use super::disk::{Disk, RecordedStall};
 use super::recorder::lock;
 use super::schedule::FAILOVER;
 use super::{Completed, Nemesis, Stop, Workload};
@@ -25,36 +27,63 @@ const UNTIL_CHANGE: Duration = Duration::from_millis(1200);
 /// A node whose thread is held may not respond.
 const HEALTH: Duration = Duration::from_millis(300);
 
+/// Why a sequence has killed no node at a change.
+pub(super) const NO_CHANGE: &str = "no file under {{dir}} was created, renamed, truncated or removed in time";
+
 /// A change, and the [pattern](pattern_of) of its path.
 type Kind = (FileChange, String);
 
-/// How often a run has killed a node after each kind of change, and after each kind that followed another in its directory.
-/// Replicas make up for much that a node loses, so single nodes count apart.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Played(Arc<Mutex<BTreeMap<Point, u32>>>);
+/// The same call serves other ends in each of these, so they count apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Situation {
+    /// No replica makes up for what it loses.
+    SingleNode,
+    InSync,
+    /// It was cut off.
+    Returning,
+    PlayedPeers,
+}
 
+/// A kind of change, perhaps right after another in its directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Point {
-    is_single_node: bool,
+    situation: Situation,
     previous: Option<Kind>,
     kind: Kind,
 }
 
-/// Chooses one change. The more often its kind has been played, the longer a rarer one is waited for.
+/// How often a run has killed a node at each point.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Played(Arc<Mutex<BTreeMap<Point, u32>>>);
+
+/// Follows a node's changes, and chooses one.
 struct Choice {
     played: Played,
-    is_single_node: bool,
+    situation: Situation,
     /// The last change in each directory.
     last: BTreeMap<PathBuf, Kind>,
 }
 
 impl Choice {
-    /// `waited` is a share of the whole wait.
-    fn takes(&mut self, change: FileChange, path: &Path, waited: f32) -> bool {
-        let kind = (change, pattern_of(path));
-        let previous = self.last.insert(path.with_file_name(""), kind.clone());
-        let point = |previous| Point { is_single_node: self.is_single_node, previous, kind: kind.clone() };
-        let (points, mut played) = ([point(None), point(previous)], lock(&self.played.0));
+    fn new(played: &Played, situation: Situation) -> Self {
+        Self { played: played.clone(), situation, last: BTreeMap::new() }
+    }
+
+    /// The moment before a rename is a point only as the end of any number of removals. Otherwise it is much like the change before.
+    fn next(&mut self, change: FileChange, path: &Path) -> Option<Point> {
+        let (kind, directory) = ((change, pattern_of(path)), path.with_file_name(""));
+        let previous = match change {
+            FileChange::BeforeRename => {
+                Some(self.last.get(&directory).filter(|last| last.0 == FileChange::Remove)?.clone())
+            }
+            _ => self.last.insert(directory, kind.clone()),
+        };
+        Some(Point { situation: self.situation, previous, kind })
+    }
+
+    /// The more often the point and its kind have been played, the longer a rarer one is waited for. `waited` is a share of the whole wait.
+    fn takes(&self, point: Point, waited: f32) -> bool {
+        let (points, mut played) = ([Point { previous: None, ..point.clone() }, point], lock(&self.played.0));
         let count = points.iter().filter_map(|point| played.get(point)).sum::<u32>() as f32;
         let takes = waited >= count / (count + 3.0);
         if takes {
@@ -74,33 +103,98 @@ fn pattern_of(path: &Path) -> String {
     format!("{}{}", if is_metadata { "metadata/" } else { "" }, parts.join("."))
 }
 
+/// For a node whose peers the suite plays. They repeat their messages until no point is left at which the run has not killed a node.
+/// The first pass only counts the points. Later ones draw one, so that seeds differ where there is no time for all.
+#[derive(Default)]
+pub(super) struct Passes(Arc<Mutex<Count>>);
+
+#[derive(Default)]
+struct Count {
+    /// How many new points the next pass is expected to have. Zero before the first.
+    left: usize,
+    /// The new points that the current pass has gone past.
+    skipped: BTreeSet<Point>,
+}
+
+impl Passes {
+    /// Begins a pass.
+    pub(super) fn hold<W: Workload>(&self, disk: &Disk<W::Op>, rng: &mut Rng) -> Option<RecordedStall> {
+        let (played, directory) = (&disk.context.crash_points, disk.directory.clone());
+        let (mut choice, takes) = (Choice::new(played, Situation::PlayedPeers), self.draw(played, rng));
+        disk.hold_at_change(FAILOVER, move |change, path| {
+            let may_take = W::survives_crash(&directory, change, path);
+            choice.next(change, path).is_some_and(|point| may_take && takes(point))
+        })
+    }
+
+    /// Ends a pass in which no thread was held.
+    pub(super) fn has_more(&self) -> bool {
+        let mut count = lock(&self.0);
+        count.left = count.skipped.len();
+        count.left > 0
+    }
+
+    fn draw(&self, played: &Played, rng: &mut Rng) -> impl Fn(Point) -> bool + use<> {
+        let (count, played) = (Arc::clone(&self.0), played.clone());
+        lock(&count).skipped.clear();
+        let drawn = rng.choice(0..lock(&count).left);
+        move |point| {
+            let (mut count, mut played) = (lock(&count), lock(&played.0));
+            if played.contains_key(&point) || count.skipped.contains(&point) {
+                return false;
+            }
+            let takes = drawn == Some(count.skipped.len());
+            if takes {
+                played.insert(point, 1);
+                count.left = count.left.saturating_sub(1).max(1);
+            } else {
+                count.skipped.insert(point);
+            }
+            takes
+        }
+    }
+}
+
+/// Gives a step up once a thread is held.
+pub(super) async fn unless_held<T>(stall: &Stall, step: impl Future<Output = T>) -> Option<T> {
+    let is_held = async {
+        while stall.held() == 0 {
+            sleep(POLL / 4).await;
+        }
+    };
+    tokio::select! {
+        result = step => (stall.held() == 0).then_some(result),
+        () = is_held => None,
+    }
+}
+
 /// Also ends any cut, so that the node may have to truncate or to take a snapshot. May leave the node down.
 pub(super) async fn play<W: Workload>(
     workload: &W,
     nemesis: &mut Nemesis<'_, W::Op>,
     node: Node,
-    played: &Played,
     rng: &mut Rng,
 ) -> Result<Completed, Stop> {
     let (end, mut has_restarted) = (Instant::now() + KILLS, false);
     let is_healthy = async || timeout(HEALTH, workload.health()).await == Ok(Ok(()));
-    let mut completed =
-        Err("no file under {{dir}} was created, renamed, truncated or removed in time".into());
+    let situation = match nemesis.has_cuts() {
+        _ if nemesis.all().len() == 1 => Situation::SingleNode,
+        true => Situation::Returning,
+        false => Situation::InSync,
+    };
+    let mut completed = Err(NO_CHANGE.into());
     while let Ok(disk) = nemesis.disk(node) {
         let (wait, began) = (UNTIL_CHANGE * disk.context.slowdown, Arc::new(OnceLock::new()));
         // A long run would otherwise never return to the changes with which a node starts.
         let early = if rng.u8(..6) == 0 { rng.f32() } else { 0.0 };
-        let mut choice = Choice {
-            played: played.clone(),
-            is_single_node: nemesis.all().len() == 1,
-            last: BTreeMap::new(),
-        };
+        let mut choice = Choice::new(&disk.context.crash_points, situation);
         let (first, directory) = (Arc::clone(&began), disk.directory.clone());
         let chosen = move |change, path: &Path| {
             let waited = first.get_or_init(Instant::now).elapsed().div_duration_f32(wait) + early;
-            W::survives_crash(&directory, change, path) && choice.takes(change, path, waited)
+            let may_take = W::survives_crash(&directory, change, path);
+            choice.next(change, path).is_some_and(|point| may_take && choice.takes(point, waited))
         };
-        let Some(stall) = disk.hold_after_change(FAILOVER + wait, chosen) else { break };
+        let Some(stall) = disk.hold_at_change(FAILOVER + wait, chosen) else { break };
         nemesis.heal()?;
         if rng.bool() {
             workload.churn_files(wait);
@@ -133,10 +227,14 @@ pub(super) async fn play<W: Workload>(
 
 #[cfg(test)]
 mod tests {
+    use super::FileChange::{BeforeRename, Create, Remove, Truncate};
+    use super::Situation::{InSync, Returning};
     use super::*;
 
-    fn choice(played: &Played) -> Choice {
-        Choice { played: played.clone(), is_single_node: false, last: BTreeMap::new() }
+    /// The point at the last of these changes.
+    fn point(situation: Situation, changes: &[(FileChange, &str)]) -> Option<Point> {
+        let mut choice = Choice::new(&Played::default(), situation);
+        changes.iter().fold(None, |_, (change, path)| choice.next(*change, Path::new(path)))
     }
 
     #[test]
@@ -153,29 +251,49 @@ mod tests {
 
     #[test]
     fn change_that_was_played_waits_for_new_ones() {
-        let played = Played::default();
-        let takes = |path, waited| choice(&played).takes(FileChange::Create, Path::new(path), waited);
-        assert!(takes("a-0/1.log", 0.0));
-        assert!(!takes("b-0/2.log", 0.1));
-        assert!(takes("b-0/2.index", 0.0));
-        assert!((0..100).all(|_| takes("b-0/3.log", 1.0)));
-        assert!(Choice { is_single_node: true, ..choice(&played) }.takes(
-            FileChange::Create,
-            Path::new("1.log"),
-            0.0
-        ));
+        let choice = Choice::new(&Played::default(), InSync);
+        let takes =
+            |situation, path, waited| choice.takes(point(situation, &[(Create, path)]).unwrap(), waited);
+        assert!(takes(InSync, "a-0/1.log", 0.0));
+        assert!(!takes(InSync, "b-0/2.log", 0.1));
+        assert!(takes(InSync, "b-0/2.index", 0.0));
+        assert!((0..100).all(|_| takes(InSync, "b-0/3.log", 1.0)));
+        assert!(takes(Returning, "b-0/3.log", 0.0));
     }
 
     #[test]
     fn change_after_another_than_before_comes_sooner() {
-        let played = Played::default();
-        let after = |previous, waited| {
-            let mut choice = choice(&played);
-            choice.takes(previous, Path::new("a-0/1.index"), -1.0);
-            choice.takes(FileChange::Remove, Path::new("a-0/1.log"), waited)
+        let choice = Choice::new(&Played::default(), InSync);
+        let after = |previous| point(InSync, &[(previous, "a-0/1.index"), (Remove, "a-0/1.log")]).unwrap();
+        assert!(choice.takes(after(Remove), 0.0));
+        assert!(!choice.takes(after(Remove), 0.3));
+        assert!(choice.takes(after(Truncate), 0.3));
+    }
+
+    #[test]
+    fn passes_take_each_point_once_in_an_order_that_the_seed_chooses() {
+        let paths = ["a", "b", "a", "c", "d"];
+        let order = |seed| {
+            let (passes, played, mut rng) = (Passes::default(), Played::default(), Rng::with_seed(seed));
+            let mut taken = String::new();
+            loop {
+                let takes = passes.draw(&played, &mut rng);
+                match paths.into_iter().find(|path| takes(point(InSync, &[(Create, path)]).unwrap())) {
+                    Some(path) => taken.push_str(path),
+                    None if passes.has_more() => {}
+                    None => break taken,
+                }
+            }
         };
-        assert!(after(FileChange::Remove, 0.0));
-        assert!(!after(FileChange::Remove, 0.3));
-        assert!(after(FileChange::Truncate, 0.3));
+        let orders: BTreeSet<String> = (0..500).map(order).collect();
+        assert!(orders.iter().all(|order| order.len() == 4 && "abcd".chars().all(|it| order.contains(it))));
+        assert_eq!(orders.len(), 24);
+    }
+
+    #[test]
+    fn rename_is_awaited_only_after_a_removal_in_its_directory() {
+        let is_point = |change, path| point(InSync, &[(change, path), (BeforeRename, "a-0/state")]).is_some();
+        assert!(is_point(Remove, "a-0/state"));
+        assert!(!is_point(Remove, "b-0/state") && !is_point(Create, "a-0/state.tmp"));
     }
 }

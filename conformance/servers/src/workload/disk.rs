@@ -122,8 +122,8 @@ impl<P: Protocol> Disk<P> {
         Some(self.record(Action::Stall, stall, |count| format!("calls on files that were delayed: {count}")))
     }
 
-    /// Holds a thread right after the first change in its directory that is `chosen`.
-    pub(super) fn hold_after_change(
+    /// Holds a thread at the first change in its directory that is `chosen`.
+    pub(super) fn hold_at_change(
         &self,
         time: Duration,
         mut chosen: impl FnMut(FileChange, &Path) -> bool + Send + 'static,
@@ -134,18 +134,19 @@ impl<P: Protocol> Disk<P> {
             let path = path.strip_prefix(&directory).ok().filter(|path| chosen(change, path));
             path.map(|path| noted.get_or_init(|| (change, path.to_owned()))).is_some()
         };
-        let stall = Stall::after_change(&self.processes, time, Box::new(holds));
+        let stall = Stall::at_change(&self.processes, time, Box::new(holds));
         let stall = stall.map_err(|error| self.leave_out("crash points", &error)).ok()?;
         Some(self.record(Action::Stall, stall, move |_| match found.get() {
             Some((change, path)) => {
                 let deed = match change {
-                    FileChange::Create => "created or emptied",
-                    FileChange::Rename => "renamed a file to",
-                    FileChange::Truncate => "set the length of",
-                    FileChange::Remove => "removed",
-                    _ => "changed",
+                    FileChange::Create => "after it created or emptied",
+                    FileChange::BeforeRename => "before it renamed a file to",
+                    FileChange::Rename => "after it renamed a file to",
+                    FileChange::Truncate => "after it set the length of",
+                    FileChange::Remove => "after it removed",
+                    _ => "after it changed",
                 };
-                format!("a thread was held right after it {deed} {}", path.display())
+                format!("a thread was held right {deed} {}", path.display())
             }
             None => "its calls were traced, and none was held".to_owned(),
         }))

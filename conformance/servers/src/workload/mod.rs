@@ -174,6 +174,8 @@ struct Context<T> {
     has_voter_changes: bool,
     /// Whether the coordinators' topics need all their replicas during the faults.
     has_strict_coordinators: bool,
+    /// The real clusters of a run share it.
+    crash_points: crash_points::Played,
     /// Whether real clusters run one at a time.
     is_alone: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.
@@ -354,7 +356,7 @@ trait Workload: Sized {
     /// For this long, the clients make the nodes create and remove more files than usual.
     fn churn_files(&self, _: Duration) {}
 
-    /// Whether the node with this `{{dir}}` may be killed right after it has changed that file.
+    /// Whether the node with this `{{dir}}` may be killed at this change of that file.
     fn survives_crash(_directory: &Path, _: FileChange, _file: &Path) -> bool {
         true
     }

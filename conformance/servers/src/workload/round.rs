@@ -159,6 +159,7 @@ pub(super) fn play<W: Workload>(
         has_voter_changes: round.seed % 3 == 1,
         // These clusters have three or more nodes.
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
+        crash_points: round.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default(),
         is_alone: round.is_alone,
         slowdown: if round.is_alone { 2 } else { 1 },
     };

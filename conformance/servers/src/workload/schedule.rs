@@ -622,9 +622,7 @@ impl<W: Workload> Schedule<'_, '_, W> {
             }
             Sequence::CrashPoints => {
                 let node = self.draw_maybe_isolated(&role, leader, follower).await?;
-                let played = self.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default();
-                completed =
-                    crash_points::play(self.workload, self.nemesis, node, &played, &mut self.rng).await?;
+                completed = crash_points::play(self.workload, self.nemesis, node, &mut self.rng).await?;
                 self.recover().await?;
             }
             Sequence::DiskErrors => {

@@ -1,4 +1,4 @@
-//! Holds a thread right after a call that has changed a directory or a file's length. This reads the registers of x86-64.
+//! Holds a thread right after a call that has changed a directory or a file's length, or before a rename. This reads the registers of x86-64.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -39,14 +39,15 @@ impl Handler for Changes {
     }
 }
 
-/// What the call has done that a thread is leaving.
+/// What the call has done that a thread is leaving, or the rename that it is entering.
 fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)> {
     let &Registers { rax: result, rdi: first, rsi: second, rdx: third, r10: fourth, .. } = registers;
-    // The kernel presets an error before it runs a call.
-    if result.cast_signed() < 0 {
-        return None;
-    }
+    // The kernel presets this error before it runs a call.
+    let is_entering = result.cast_signed() == -i64::from(libc::ENOSYS);
     let (change, directory, name) = match registers.orig_rax.cast_signed() {
+        libc::SYS_rename if is_entering => (FileChange::BeforeRename, WORKING_DIRECTORY, second),
+        libc::SYS_renameat | libc::SYS_renameat2 if is_entering => (FileChange::BeforeRename, third, fourth),
+        _ if result.cast_signed() < 0 => return None,
         libc::SYS_open => return opened(thread, second, result),
         libc::SYS_openat => return opened(thread, third, result),
         libc::SYS_creat => return opened(thread, libc::O_CREAT as u64, result),
@@ -93,7 +94,7 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    use super::FileChange::{Create, Remove, Rename, Truncate};
+    use super::FileChange::{BeforeRename, Create, Remove, Rename, Truncate};
     use super::*;
     use crate::process::tests::until;
     use crate::{Process, Stall};
@@ -103,9 +104,10 @@ mod tests {
         mkdir folder; echo new > state; echo more >> state; mv state "$PWD/link/folder/moved"
         truncate -s 1 folder/moved; rm -r folder; rm -f folder; touch done"#;
 
-    const CHANGES: [(FileChange, &str); 7] = [
+    const CHANGES: [(FileChange, &str); 8] = [
         (Create, "folder"),
         (Create, "state"),
+        (BeforeRename, "folder/moved"),
         (Rename, "folder/moved"),
         (Truncate, "folder/moved"),
         (Remove, "folder/moved"),
@@ -126,7 +128,7 @@ mod tests {
             sender.send((change, path.to_owned())).unwrap();
             (change, path) == (last.0, Path::new(last.1))
         };
-        let stall = Stall::after_change(process.tree(), Duration::from_secs(600), Box::new(chosen)).unwrap();
+        let stall = Stall::at_change(process.tree(), Duration::from_secs(600), Box::new(chosen)).unwrap();
         fs::write(folder.path().join("go"), "").unwrap();
         until("it is held", || stall.held() > 0);
         (seen.try_iter().collect(), stall, process, folder)
@@ -142,6 +144,13 @@ mod tests {
         let (_, _stall, mut process, folder) = held_at((Create, "state"));
         process.kill().unwrap();
         assert_eq!(fs::read_to_string(folder.path().join("state")).unwrap(), "");
+    }
+
+    #[test]
+    fn kill_before_a_rename_leaves_the_old_name() {
+        let (_, _stall, mut process, folder) = held_at((BeforeRename, "folder/moved"));
+        process.kill().unwrap();
+        assert_eq!(["state", "folder/moved"].map(|name| folder.path().join(name).exists()), [true, false]);
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub enum DiskError {
 pub enum FileChange {
     /// It is new, or was emptied as it was opened.
     Create,
+    /// Another is about to get this name. The thread is entering the call.
+    BeforeRename,
     /// It has got this name, by a rename or a link.
     Rename,
     /// Its length was set.
@@ -112,11 +114,11 @@ impl Stall {
         }
     }
 
-    /// Holds one thread, as it returns from the first change that is `chosen`. A kill then comes before that thread's next call.
+    /// Holds one thread at the first change that is `chosen`. A kill then comes before that thread's next call.
     ///
     /// # Errors
     /// If no thread can be traced.
-    pub fn after_change(tree: &Tree, time: Duration, chosen: ChooseChange) -> io::Result<Self> {
+    pub fn at_change(tree: &Tree, time: Duration, chosen: ChooseChange) -> io::Result<Self> {
         #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
         return tracer::spawn(tree, time, changes::Changes::new(chosen));
         #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]

@@ -108,12 +108,11 @@ pub(super) fn metadata_folder(files: &dyn Files) -> Option<String> {
     folders_with(files, |name| snapshot::parse_name(name).is_some()).pop().map(|it| it.0)
 }
 
-/// Whether a ZooKeeper server has accepted an epoch that is not yet its current one.
-pub(super) fn is_between_epochs(files: &dyn Files) -> bool {
-    folders_with(files, |name| name == "acceptedEpoch").iter().any(|(folder, _)| {
-        let read = |name| files.read(&join(folder, name)).ok();
-        read("acceptedEpoch") != read("currentEpoch")
-    })
+/// A ZooKeeper server's current epoch, if it has accepted a later one.
+pub(super) fn outdated_current_epoch(files: &dyn Files) -> Option<u64> {
+    let (folder, _) = folders_with(files, |name| name == "acceptedEpoch").pop()?;
+    let read = |name| String::from_utf8(files.read(&join(&folder, name)).ok()??).ok()?.trim().parse().ok();
+    read("currentEpoch").filter(|current| Some(*current) < read("acceptedEpoch"))
 }
 
 /// The first zxids of a server's log files.

@@ -323,6 +323,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         )
     }
 
+    pub(super) fn has_cuts(&self) -> bool {
+        !self.cut.is_empty()
+    }
+
     /// Heals all links.
     pub(super) fn heal(&mut self) -> Result<(), Stop> {
         let cut = std::mem::take(&mut self.cut).into_iter().collect();

@@ -38,6 +38,7 @@ use tokio::time::{Instant, sleep};
 use super::message_rules::Cause;
 use super::recorder::lock;
 use super::{Completed, Context, Nemesis, Stop, Workload, early_end, files};
+use crate::log_names::zxid;
 use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
@@ -316,9 +317,16 @@ impl Workload for ZooKeeper {
     /// ZooKeeper 3.9.5 stores transactions of a new epoch before `currentEpoch`, and does not start without it.
     fn survives_crash(directory: &Path, change: FileChange, file: &Path) -> bool {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let may_follow_transactions = matches!(change, FileChange::Create | FileChange::Rename)
-            && ["log.", "snapshot.", "currentEpoch."].iter().any(|start| name.starts_with(start));
-        !(may_follow_transactions && files::is_between_epochs(&directory.to_owned()))
+        // The epoch of the transactions that it may have stored by then.
+        let stored = match change {
+            FileChange::Create if name.starts_with("log.") || name.starts_with("currentEpoch.") => u64::MAX,
+            FileChange::BeforeRename if name == "currentEpoch" => u64::MAX,
+            FileChange::Rename if name.starts_with("snapshot.") => {
+                zxid(&name, "snapshot.").map_or(u64::MAX, |zxid| zxid >> 32)
+            }
+            _ => return true,
+        };
+        files::outdated_current_epoch(&directory.to_owned()).is_none_or(|current| stored <= current)
     }
 
     fn served_without(&self, lost: Node) -> Vec<String> {

@@ -6,6 +6,7 @@ mod brokers;
 mod candidates;
 mod classic_isr;
 mod contents;
+mod crash_points;
 mod decisions;
 mod endpoints;
 mod flushes;
@@ -68,12 +69,13 @@ const UPGRADES: &str = "played-upgrades";
 const FETCH_TIMEOUTS: &str = "played-fetch-timeouts";
 const ELECTION_TIMEOUTS: &str = "played-election-timeouts";
 const STALLS: &str = "played-stalls";
+const CRASH_POINTS: &str = "played-crash-points";
 const VOTER_CHANGES: &str = "played-voter-changes";
 const ENDPOINTS: &str = "played-endpoints";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 19] = [
+const ALONE: [&str; 20] = [
     FOLLOWERS,
     CANDIDATES,
     LEADERS,
@@ -87,6 +89,7 @@ const ALONE: [&str; 19] = [
     UPGRADES,
     PROGRESS,
     STALLS,
+    CRASH_POINTS,
     PLAYED_ERRORS,
     FETCH_TIMEOUTS,
     ELECTION_TIMEOUTS,
@@ -227,6 +230,9 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
     let can_stall = nemesis.disk(others.cluster.node).and(takes_image.clone());
     if can_stall.is_ok() {
         flushes::play(&mut others, nemesis).await?;
+        record(&[CRASH_POINTS], crash_points::play(&mut others, nemesis).await?);
+    } else {
+        record(&[CRASH_POINTS], can_stall.clone());
     }
     record(&[STALLS], can_stall);
     let context = &others.client.shared.context;

@@ -5,6 +5,7 @@
 
 mod broadcasts;
 mod commits;
+mod crash_points;
 mod epoch_files;
 mod epochs;
 mod flushes;
@@ -215,6 +216,10 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         {
             record(name, peers.replace_recovered_tail(nemesis, tree.as_deref(), client_address).await?);
         }
+        record(
+            "played-crash-points",
+            peers.crash_while_synchronising(nemesis, client_address, &mut rng).await?,
+        );
         peers.send_fuzzy_snapshot(nemesis, client_address).await?;
         record("played-new-files", peers.interrupt_snapshot(nemesis).await?);
         let step = what("take a request in pieces, and answer syncs in their turn");
@@ -238,6 +243,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
             "played-late-snapshot",
             "played-recovered-truncation",
             "played-recovered-snapshot",
+            "played-crash-points",
             "played-new-files",
             "played-epoch-files",
             PLAYED_ERRORS,
