@@ -39,7 +39,7 @@ fn aged(shared: &Shared) -> Step<&Aged> {
 
 impl Script {
     /// Leaves the script out unless the node has restarted with this setting.
-    async fn await_setting(&mut self, setting: (&str, &str)) -> Step {
+    pub(super) async fn await_setting(&mut self, setting: (&str, &str)) -> Step {
         self.await_stage(Stage::Restarted).await?;
         self.needs_value(setting).await
     }

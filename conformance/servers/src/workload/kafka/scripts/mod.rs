@@ -46,6 +46,7 @@ mod listings;
 mod log_starts;
 mod logs;
 mod lost_broker;
+mod lowered_limits;
 mod markers;
 mod moves;
 mod neighbours;
@@ -170,6 +171,7 @@ impl Scripted for Kafka {
         CLEANUP => indexes::{full_indexes, reopened_indexes, compacted_times};
         CLEANUP => markers::{empty_transactions};
         CLEANUP => large_passes::{large_pass, full_map};
+        RECORDS => lowered_limits::{lowered_batch_size};
         CLEANUP => own_settings::{longer_retention, revoked_cleanup, inherited_retention};
         CLEANUP => reused_names::{reused_names};
         CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog};
@@ -305,6 +307,7 @@ impl Scripted for Kafka {
 /// These come after [`super::last_settings`] has changed the cluster.
 pub(super) const LAST_SCRIPTS: Table<Script> = table! {
     GROUPS => expiry::{aged_offsets};
+    GROUPS => lowered_limits::{lowered_classic_group_size, lowered_consumer_group_size};
     TRANSACTIONS => expiry::{forgotten_producer};
     TRANSACTIONS => stored_transactions::{oversized_transaction};
     TRANSACTIONS => old_transactions::{old_timeout, old_successor, old_transactions, old_epochs};
