@@ -21,7 +21,7 @@ from .listing import HALVES, Mutant, half, shuffled
 from .planted import bugs_of
 from .process import STOP
 from .report import INVISIBLE, line_of, read_labels, report, report_planted
-from .sampled import build_servers, key
+from .sampled import Later, build_servers, key
 from .server_judge import Run, ServerJudge
 from .subjects import REFERENCE, SERVERS, SUBJECTS, TIKV, Subject
 
@@ -110,7 +110,19 @@ def select(mutants: list[Mutant], arguments: argparse.Namespace) -> list[Mutant]
         and any(part in mutant.file for part in arguments.files.split(","))
         and ({str(mutant.number), mutant.name} & set(arguments.only) if arguments.only else bool(mutant.planted) == arguments.planted)
     ]
-    return shuffled(chosen[:: arguments.every])[arguments.skip :]
+    drawn = shuffled(chosen[:: arguments.every])
+    if later := later_sample(SUBJECTS[arguments.subject], arguments):
+        return [one for one in drawn if one.place in range(later.start, later.end)]
+    return drawn[arguments.skip :]
+
+
+def later_sample(subject: Subject, arguments: argparse.Namespace) -> Later | None:
+    if not (subject.launch and arguments.skip) or arguments.planted:
+        return None
+    if arguments.half not in HALVES:
+        raise Failure("--skip: add --half development or --half held-out")
+    size = arguments.sample or subject.samples[HALVES.index(arguments.half)]
+    return Later(key(subject, arguments.half), arguments.skip, arguments.skip + size)
 
 
 def judge_all(judge: Results, mutants: list[Mutant], jobs: int, reveal: bool) -> None:
@@ -144,9 +156,10 @@ def finished_prefix(judge: Results, mutants: list[Mutant]) -> dict[Mutant, Resul
 def build(work: Work, subject: Subject, arguments: argparse.Namespace) -> None:
     rebuild = not (arguments.keep or arguments.report)
     if subject.launch:
-        size = 0 if arguments.planted else (arguments.skip or 0) + (sample_size(subject, arguments) or 0)
+        later = later_sample(subject, arguments)
+        size = 0 if arguments.planted or later else sample_size(subject, arguments) or 0
         if rebuild or not work.servers.exists():
-            build_servers(work, arguments.profile, {key(subject, arguments.half): size})
+            build_servers(work, arguments.profile, {key(subject, arguments.half): size}, later)
         return
     if not arguments.command and (rebuild or not work.command.exists()):
         work.build_reference(arguments.opt_level)

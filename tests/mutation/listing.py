@@ -34,6 +34,8 @@ class Mutant:
     replacement: str
     # The half of a planted bug, whose name is that in its file. Empty for a mechanical mutant.
     planted: str = ""
+    # For a server's mechanical mutant: how many of its half are drawn before it.
+    place: int | None = None
 
 
 def draw(purpose: str, name: str) -> int:

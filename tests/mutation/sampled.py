@@ -1,10 +1,10 @@
-"""Builds one program with both servers, all their planted bugs, and a sample of their mechanical mutants."""
+"""Builds one program with both servers: with all their planted bugs and their first mechanical mutants, or with one later sample."""
 
 import json
 import math
 import shutil
 from collections.abc import Iterable
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +32,16 @@ PACKAGES = {name: folder for subject in SERVERS for name, folder in subject.pack
 SURPLUS = 1.3
 
 
+@dataclass(frozen=True)
+class Later:
+    """A sample behind those that have been read. It is built alone, since all before it would make the build many times slower."""
+
+    key: str
+    # Places in the order of the draw. Mutants that do not compile have one too.
+    start: int
+    end: int
+
+
 def key(subject: Subject, which: str) -> str:
     return f"{subject.name} {which}"
 
@@ -45,17 +55,21 @@ def numbered(mutants: list[Mutant]) -> list[Mutant]:
     ]
 
 
-def propose(folder: Path, sizes: dict[str, int]) -> list[Mutant]:
+def propose(folder: Path, sizes: dict[str, int], later: Later | None) -> list[Mutant]:
     parser, mutants = rust_parser(folder), []
     for subject in SERVERS:
         paths = sorted(path for source in subject.packages.values() for path in (ROOT / source).rglob("*.rs"))
         files = [file for path in paths if subject.kind(file := str(path.relative_to(ROOT)))]
         parsed = {file: Source(parser, file) for file in files}
-        mutants += [parsed[bug.file].planted(bug) for bug in bugs_of(subject)]
+        mutants += [parsed[bug.file].planted(bug) for bug in bugs_of(subject) if not later]
         listed = shuffled([one for source in parsed.values() for one in source.mechanical(subject)])
         note(f"{subject.name}: {len(listed)} mechanical mutants in {len({one.file for one in listed})} files")
         for which in HALVES:
-            mutants += [one for one in listed if half(one) == which][: math.ceil(SURPLUS * sizes[key(subject, which)])]
+            drawn = [replace(one, place=place) for place, one in enumerate(one for one in listed if half(one) == which)]
+            if not later:
+                mutants += drawn[: math.ceil(SURPLUS * sizes[key(subject, which)])]
+            elif later.key == key(subject, which):
+                mutants += drawn[later.start : later.end]
     return numbered(mutants)
 
 
@@ -106,7 +120,7 @@ def file_digest(mutant_name: str) -> str:
     return digest([path] if path.exists() else [])
 
 
-def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> None:
+def build_servers(work: Work, profile: str | None, wanted: dict[str, int], later: Later | None) -> None:
     """Does nothing if the last build will do. `wanted` has the sizes of samples, by `key`, that may exceed the usual."""
     path = work.folder / "servers.json"
     last: dict[str, Any] = json.loads(path.read_text()) if path.exists() else {}
@@ -119,6 +133,7 @@ def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> No
         "rules": digest(rules + sorted(FOLDER.glob("*.toml"))),
         "profile": profile or last.get("profile", "release"),
         "sizes": {name: max(size, wanted.get(name, 0), last.get("sizes", {}).get(name, 0)) for name, size in usual.items()},
+        "later": later and asdict(later),
     }
     if work.servers.exists() and all(last.get(name) == value for name, value in state.items()):
         return
@@ -126,7 +141,7 @@ def build_servers(work: Work, profile: str | None, wanted: dict[str, int]) -> No
     # A mutant that did not compile is tried again once its file has changed.
     rejected = {name for name, version in last.get("rejected_in", {}).items() if version == file_digest(name)}
     try:
-        mutants = compile_in(work, propose(work.folder, state["sizes"]), state["profile"], rejected)
+        mutants = compile_in(work, propose(work.folder, state["sizes"], later), state["profile"], rejected)
     finally:
         write(path, json.dumps(state | {"rejected_in": {name: file_digest(name) for name in sorted(rejected)}}).encode())
     for subject in SERVERS:
