@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn passes_take_each_point_once_in_an_order_that_the_seed_chooses() {
-        let paths = ["a", "b", "a", "c", "d"];
+        let paths = ["w", "x", "w", "y", "z"];
         let order = |seed| {
             let (passes, played, mut rng) = (Passes::default(), Played::default(), Rng::with_seed(seed));
             let mut taken = String::new();
@@ -286,7 +286,7 @@ mod tests {
             }
         };
         let orders: BTreeSet<String> = (0..500).map(order).collect();
-        assert!(orders.iter().all(|order| order.len() == 4 && "abcd".chars().all(|it| order.contains(it))));
+        assert!(orders.iter().all(|order| order.len() == 4 && "wxyz".chars().all(|it| order.contains(it))));
         assert_eq!(orders.len(), 24);
     }
 
