@@ -179,15 +179,17 @@ fn case(reports: &[Report], (id, cases): &Row<'_>, is_open: bool, diagrams: &mut
                     @if let Some(source) = &first.source { div { dt { "Source" } dd { (source) } } }
                     @for (report, case) in &runs {
                         @if let Some(note) = &case.because {
-                            div { dt class="target" { (subject(report)) } dd { (clean(note)) } }
+                            div { dt class="target" { (subject(report)) } dd { (lines(note)) } }
                         }
                     }
                 }
-                ol class="scenario" {
-                    @for (number, line) in (1..).zip(first.scenario.lines().map(clean)) {
-                        @let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
-                        @let is_bad = failures().any(|(.., failure)| failure.line == number);
-                        li class=[is_bad.then_some("bad")] { code { (code) span class="comment" { (comment) } } }
+                @if !first.scenario.is_empty() {
+                    ol class="scenario" {
+                        @for (number, line) in (1..).zip(first.scenario.lines().map(clean)) {
+                            @let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
+                            @let is_bad = failures().any(|(.., failure)| failure.line == number);
+                            li class=[is_bad.then_some("bad")] { code { (code) span class="comment" { (comment) } } }
+                        }
                     }
                 }
                 @for (report, case, found) in failures() { (failure(report, case, found, diagrams)) }
@@ -281,6 +283,15 @@ mod tests {
         (failure.step, failure.found) = ("kill n1\nstart n1".to_owned(), "n1 exited\n<b>".to_owned());
         let page = render(&[report(vec![failed])]).expect("a page");
         assert!(page.contains("kill n1<br>start n1") && page.contains("n1 exited<br>&lt;b&gt;"), "{page}");
+    }
+
+    #[test]
+    fn workload_has_a_line_a_note_and_no_scenario() {
+        let mut workload = case("workload-kafka", RequirementLevel::Must, Verdict::Pass, false);
+        workload.because = Some("left out: one\nleft out: <b>".to_owned());
+        workload.scenario.clear();
+        let page = render(&[report(vec![workload])]).expect("a page");
+        assert!(page.contains("left out: one<br>left out: &lt;b&gt;") && !page.contains("<ol"), "{page}");
     }
 
     #[test]
