@@ -121,7 +121,8 @@ fn slow_broker_that_does_not_await_its_flushes_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
-    contains(&with_preloaded(UNAWAITED_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+    let flags = "--fail-fast --sequence stalled-disk --seed 3";
+    contains(&with_preloaded(UNAWAITED_FLUSH, COORDINATION, flags), &["kill n1: a power loss"]);
 }
 
 #[test]

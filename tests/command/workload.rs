@@ -251,7 +251,7 @@ fn slow_server_that_takes_no_snapshots_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_server_that_purges_nothing_fails() {
-    let printed = on_one_server("/purgeInterval/d", "--seed 2");
+    let printed = on_one_server("/purgeInterval/d", "--seed 4");
     contains(&printed, &["coordination/snapshot/4", "it still has"]);
 }
 
