@@ -16,7 +16,7 @@ use super::deadline::POLL;
 use super::disk::{Disk, RecordedStall};
 use super::recorder::lock;
 use super::schedule::FAILOVER;
-use super::{Completed, Nemesis, Stop, Workload};
+use super::{Completed, Nemesis, Statuses, Stop, Workload};
 
 /// No kill is prepared after this time.
 const KILLS: Duration = Duration::from_secs(4);
@@ -56,17 +56,29 @@ struct Point {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Played(Arc<Mutex<BTreeMap<Point, u32>>>);
 
-/// Follows a node's changes, and chooses one.
-struct Choice {
-    played: Played,
+impl Played {
+    /// The more often the point and its kind have been played, the longer a rarer one is waited for. `waited` is a share of the whole wait.
+    fn takes(&self, point: Point, waited: f32) -> bool {
+        let (points, mut played) = ([Point { previous: None, ..point.clone() }, point], lock(&self.0));
+        let count = points.iter().filter_map(|point| played.get(point)).sum::<u32>() as f32;
+        let takes = waited >= count / (count + 3.0);
+        if takes {
+            points.into_iter().for_each(|point| *played.entry(point).or_default() += 1);
+        }
+        takes
+    }
+}
+
+/// Follows a node's changes.
+struct Changes {
     situation: Situation,
     /// The last change in each directory.
     last: BTreeMap<PathBuf, Kind>,
 }
 
-impl Choice {
-    fn new(played: &Played, situation: Situation) -> Self {
-        Self { played: played.clone(), situation, last: BTreeMap::new() }
+impl Changes {
+    fn new(situation: Situation) -> Self {
+        Self { situation, last: BTreeMap::new() }
     }
 
     /// The moment before a rename is a point only as the end of any number of removals. Otherwise it is much like the change before.
@@ -80,17 +92,19 @@ impl Choice {
         };
         Some(Point { situation: self.situation, previous, kind })
     }
+}
 
-    /// The more often the point and its kind have been played, the longer a rarer one is waited for. `waited` is a share of the whole wait.
-    fn takes(&self, point: Point, waited: f32) -> bool {
-        let (points, mut played) = ([Point { previous: None, ..point.clone() }, point], lock(&self.played.0));
-        let count = points.iter().filter_map(|point| played.get(point)).sum::<u32>() as f32;
-        let takes = waited >= count / (count + 3.0);
-        if takes {
-            points.into_iter().for_each(|point| *played.entry(point).or_default() += 1);
-        }
-        takes
-    }
+/// Holds a thread at the first change that `takes` accepts. It gets `None` for one that is no point, or that the real server does not survive.
+fn hold<W: Workload>(
+    disk: &Disk<W::Op>,
+    time: Duration,
+    situation: Situation,
+    mut takes: impl FnMut(Option<Point>) -> bool + Send + 'static,
+) -> Option<RecordedStall> {
+    let (mut changes, directory) = (Changes::new(situation), disk.directory.clone());
+    disk.hold_at_change(time, move |change, path| {
+        takes(changes.next(change, path).filter(|_| W::survives_crash(&directory, change, path)))
+    })
 }
 
 /// The file's name without offsets, zxids and ids. Of the directories, only that of Kafka's metadata log differs in what it has.
@@ -119,12 +133,8 @@ struct Count {
 impl Passes {
     /// Begins a pass.
     pub(super) fn hold<W: Workload>(&self, disk: &Disk<W::Op>, rng: &mut Rng) -> Option<RecordedStall> {
-        let (played, directory) = (&disk.context.crash_points, disk.directory.clone());
-        let (mut choice, takes) = (Choice::new(played, Situation::PlayedPeers), self.draw(played, rng));
-        disk.hold_at_change(FAILOVER, move |change, path| {
-            let may_take = W::survives_crash(&directory, change, path);
-            choice.next(change, path).is_some_and(|point| may_take && takes(point))
-        })
+        let takes = self.draw(&disk.context.crash_points, rng);
+        hold::<W>(disk, FAILOVER, Situation::PlayedPeers, move |point| point.is_some_and(&takes))
     }
 
     /// Ends a pass in which no thread was held.
@@ -155,6 +165,12 @@ impl Passes {
     }
 }
 
+/// Reports the played peers' crash points as incomplete, unless some cluster of the run has come to their end.
+pub(super) fn record_end(statuses: &Statuses, has_points_left: bool) {
+    let why = "its time ended first; another --seed takes other changes";
+    statuses.record_sequence("played-crash-points at each change", has_points_left.then(|| why.into()));
+}
+
 /// Gives a step up once a thread is held.
 pub(super) async fn unless_held<T>(stall: &Stall, step: impl Future<Output = T>) -> Option<T> {
     let is_held = async {
@@ -183,18 +199,20 @@ pub(super) async fn play<W: Workload>(
         false => Situation::InSync,
     };
     let mut completed = Err(NO_CHANGE.into());
-    while let Ok(disk) = nemesis.disk(node) {
+    loop {
+        let disk = match nemesis.disk(node) {
+            Ok(disk) => disk,
+            Err(why) => return Ok(completed.or(Err(why))),
+        };
         let (wait, began) = (UNTIL_CHANGE * disk.context.slowdown, Arc::new(OnceLock::new()));
         // A long run would otherwise never return to the changes with which a node starts.
         let early = if rng.u8(..6) == 0 { rng.f32() } else { 0.0 };
-        let mut choice = Choice::new(&disk.context.crash_points, situation);
-        let (first, directory) = (Arc::clone(&began), disk.directory.clone());
-        let chosen = move |change, path: &Path| {
+        let (first, played) = (Arc::clone(&began), disk.context.crash_points.clone());
+        let takes = move |point: Option<Point>| {
             let waited = first.get_or_init(Instant::now).elapsed().div_duration_f32(wait) + early;
-            let may_take = W::survives_crash(&directory, change, path);
-            choice.next(change, path).is_some_and(|point| may_take && choice.takes(point, waited))
+            point.is_some_and(|point| played.takes(point, waited))
         };
-        let Some(stall) = disk.hold_at_change(FAILOVER + wait, chosen) else { break };
+        let Some(stall) = hold::<W>(&disk, FAILOVER + wait, situation, takes) else { break };
         nemesis.heal()?;
         if rng.bool() {
             workload.churn_files(wait);
@@ -233,8 +251,8 @@ mod tests {
 
     /// The point at the last of these changes.
     fn point(situation: Situation, changes: &[(FileChange, &str)]) -> Option<Point> {
-        let mut choice = Choice::new(&Played::default(), situation);
-        changes.iter().fold(None, |_, (change, path)| choice.next(*change, Path::new(path)))
+        let mut followed = Changes::new(situation);
+        changes.iter().fold(None, |_, (change, path)| followed.next(*change, Path::new(path)))
     }
 
     #[test]
@@ -251,9 +269,9 @@ mod tests {
 
     #[test]
     fn change_that_was_played_waits_for_new_ones() {
-        let choice = Choice::new(&Played::default(), InSync);
+        let played = Played::default();
         let takes =
-            |situation, path, waited| choice.takes(point(situation, &[(Create, path)]).unwrap(), waited);
+            |situation, path, waited| played.takes(point(situation, &[(Create, path)]).unwrap(), waited);
         assert!(takes(InSync, "a-0/1.log", 0.0));
         assert!(!takes(InSync, "b-0/2.log", 0.1));
         assert!(takes(InSync, "b-0/2.index", 0.0));
@@ -263,11 +281,11 @@ mod tests {
 
     #[test]
     fn change_after_another_than_before_comes_sooner() {
-        let choice = Choice::new(&Played::default(), InSync);
+        let played = Played::default();
         let after = |previous| point(InSync, &[(previous, "a-0/1.index"), (Remove, "a-0/1.log")]).unwrap();
-        assert!(choice.takes(after(Remove), 0.0));
-        assert!(!choice.takes(after(Remove), 0.3));
-        assert!(choice.takes(after(Truncate), 0.3));
+        assert!(played.takes(after(Remove), 0.0));
+        assert!(!played.takes(after(Remove), 0.3));
+        assert!(played.takes(after(Truncate), 0.3));
     }
 
     #[test]

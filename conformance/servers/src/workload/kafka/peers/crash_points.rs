@@ -10,7 +10,7 @@ use super::leaders::{FLUSHES, REPLICATES};
 use super::messages::LogEnd;
 use super::others::{Attempt, Others, require};
 use super::{FAR, Halt};
-use crate::workload::crash_points::{NO_CHANGE, Passes, unless_held};
+use crate::workload::crash_points::{NO_CHANGE, Passes, record_end, unless_held};
 use crate::workload::disk::RecordedStall;
 use crate::workload::kafka::Kafka;
 use crate::workload::{Completed, Nemesis};
@@ -22,14 +22,17 @@ const TIME_ALONE: Duration = Duration::from_secs(30);
 pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Halt> {
     let end = Instant::now() + if others.client.shared.context.is_alone { TIME_ALONE } else { TIME };
     let (passes, mut completed) = (Passes::default(), Err(NO_CHANGE.into()));
-    while completed.is_err() || Instant::now() < end {
+    let has_points_left = loop {
+        if completed.is_ok() && Instant::now() >= end {
+            break true;
+        }
         let what = "vote, truncate and install a snapshot";
         let reach = async |others: &mut Others| others.reach_change(&passes).await;
         let Some((epoch, log, stall)) = others.step(nemesis, REPLICATES, what, reach).await? else {
             if passes.has_more() {
                 continue;
             }
-            break;
+            break false;
         };
         others.restart(nemesis)?;
         drop(stall);
@@ -45,7 +48,8 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
         };
         others.step(nemesis, FLUSHES, "fetch after a crash", has_kept).await?;
         completed = Ok(());
-    }
+    };
+    record_end(&others.client.shared.context.statuses, has_points_left);
     Ok(completed)
 }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::broadcasts::{BATCH, KEEPS_UP, Start};
 use super::kills::LOGS_FIRST;
 use super::{Peers, SERVER, what, wire};
-use crate::workload::crash_points::{NO_CHANGE, Passes, unless_held};
+use crate::workload::crash_points::{NO_CHANGE, Passes, record_end, unless_held};
 use crate::workload::zookeeper::ZooKeeper;
 use crate::workload::{Completed, Nemesis, Stop};
 
@@ -34,6 +34,7 @@ impl Peers {
                 Err(why) => return Ok(Err(why)),
             };
             if began.elapsed() >= if disk.context.is_alone { TIME_ALONE } else { TIME } {
+                record_end(&disk.context.statuses, true);
                 break;
             }
             let join = async || self.lead_busily(Start::Diff, 1, client_address).await;
@@ -47,6 +48,8 @@ impl Peers {
                 // A slow server may have given the leader up.
                 if joined.is_err() || passes.has_more() {
                     kinds.push_back((how, passes));
+                } else if kinds.is_empty() {
+                    record_end(&disk.context.statuses, false);
                 }
                 continue;
             }
