@@ -44,12 +44,17 @@ impl Script {
         self.needs_value(setting).await
     }
 
-    /// Leaves the script out unless the first broker describes this setting.
-    pub(super) async fn needs_value(&mut self, (key, value): (&str, &str)) -> Step {
+    /// How the first broker describes one of its settings.
+    pub(super) async fn broker_value(&mut self, key: &str) -> Step<Option<String>> {
         let request = describing(BROKER, &self.broker_ids()[0].to_string(), Some(&[key]));
         self.node = self.client.node_of(self.broker_ids()[0]);
         let all = self.ok("a broker", request).await?.configs;
-        match all.iter().any(|it| it.name == key && it.value.as_deref() == Some(value)) {
+        Ok(all.iter().find(|it| it.name == key).and_then(|it| it.value.as_deref()).map(str::to_owned))
+    }
+
+    /// Leaves the script out unless the first broker describes this setting.
+    pub(super) async fn needs_value(&mut self, (key, value): (&str, &str)) -> Step {
+        match self.broker_value(key).await?.as_deref() == Some(value) {
             true => Ok(()),
             false => Err(End::Unsupported(format!("a restart does not pass {key} on"))),
         }

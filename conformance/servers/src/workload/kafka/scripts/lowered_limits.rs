@@ -3,7 +3,6 @@
 use highwater_wire::ErrorCode;
 use tokio::task::JoinSet;
 
-use super::cluster::BROKER;
 use super::consumer_groups::Consumer;
 use super::group_codes::{FULL, REJOIN};
 use super::groups::{Member, PREPARING};
@@ -12,7 +11,6 @@ use super::script::Script;
 use super::topics::SET;
 use crate::client::now;
 use crate::workload::kafka::consumer_members::LEAVE;
-use crate::workload::kafka::topic_settings::describing;
 use crate::workload::kafka::{CLASSIC_GROUP_SIZE, GROUP_SIZE, MEMBERS_MAX};
 use crate::workload::scripts::{End, Stage, Step, same};
 
@@ -37,9 +35,7 @@ impl Script {
     /// Lowers a limit on members by one from the next start on, so that each attempt has one to exceed. Returns the current limit.
     async fn lower_group_size(&mut self, key: &'static str) -> Step<usize> {
         self.needs_setting(key)?;
-        let request = describing(BROKER, &self.broker_ids()[0].to_string(), Some(&[key]));
-        let all = self.ok("a broker", request).await?.configs;
-        let limit = all.first().and_then(|it| it.value.as_deref()?.parse::<usize>().ok());
+        let limit = self.broker_value(key).await?.and_then(|value| value.parse::<usize>().ok());
         let limit = limit.filter(|it| (3..=MEMBERS_MAX).contains(it));
         let limit = limit.ok_or_else(|| End::Unsupported(format!("the broker does not describe {key}")))?;
         self.client.shared.context.later_settings.set(&[(key, &(limit - 1).to_string())]);
