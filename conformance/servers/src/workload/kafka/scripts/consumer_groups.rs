@@ -30,6 +30,14 @@ fn flat<'a>(topics: impl Iterator<Item = (Uuid, &'a Vec<i32>)>) -> Partitions {
     topics.flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index))).collect()
 }
 
+fn by_topic(partitions: &Partitions) -> Vec<TopicPartitions> {
+    let topic = |all: &[(Uuid, i32)]| TopicPartitions {
+        topic_id: all[0].0,
+        partitions: all.iter().map(|it| it.1).collect(),
+    };
+    Vec::from_iter(partitions.iter().copied()).chunk_by(|one, next| one.0 == next.0).map(topic).collect()
+}
+
 pub(super) fn described(assignment: &Assignment) -> Partitions {
     flat(assignment.topic_partitions.iter().map(|it| (it.topic_id, &it.partitions)))
 }
@@ -65,36 +73,37 @@ impl Consumer {
     }
 
     pub(super) fn full(&self) -> Heartbeat {
-        let owned: Vec<_> = self.owned.iter().copied().collect();
-        let topic = |all: &[(Uuid, i32)]| TopicPartitions {
-            topic_id: all[0].0,
-            partitions: all.iter().map(|it| it.1).collect(),
-        };
-        let topic_partitions = Some(owned.chunk_by(|one, next| one.0 == next.0).map(topic).collect());
+        let topic_partitions = Some(by_topic(&self.owned));
         Heartbeat { member_epoch: self.epoch, topic_partitions, ..self.join.clone() }
     }
 
     pub(super) async fn send(&mut self, s: &mut Script, request: Heartbeat) -> Step {
-        let response = s.ok("a member", request).await?;
+        let mut response = s.ok("a member", request).await?;
+        if response.assignment.is_none()
+            && s.may_have_repeated
+            && let Some(request) = self.asking_for_assignment(s, response.member_epoch).await?
+        {
+            response = s.ok("a member", request).await?;
+        }
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
             self.assigned = flat(assignment.topic_partitions.iter().map(|it| (it.topic_id, &it.partitions)));
-        } else if s.may_have_repeated {
-            self.recover_assignment(s).await?;
         }
         Ok(())
     }
 
-    /// A heartbeat that failed may have taken effect, and its retry does not get the new assignment.
-    /// Kafka's client sends all fields to get it, which would undo what a script has changed since the join.
-    async fn recover_assignment(&mut self, s: &mut Script) -> Step {
-        let members = s.describe_consumers().await?.members;
+    /// A heartbeat that failed may have taken effect, and its retry does not get the new assignment. A full one does.
+    /// This one repeats the group's description, so it changes nothing. The description itself also has the partitions to revoke.
+    async fn asking_for_assignment(&self, s: &mut Script, epoch: i32) -> Step<Option<Heartbeat>> {
+        let mut members = s.describe_consumers().await?.members.into_iter();
         let own =
-            members.iter().find(|it| it.member_id == self.join.member_id && it.member_epoch == self.epoch);
-        if let Some(own) = own {
-            self.assigned = described(&own.assignment);
-        }
-        Ok(())
+            members.find(|it| it.member_id == self.join.member_id && it.member_epoch == epoch && epoch > 0);
+        Ok(own.map(|own| Heartbeat {
+            rebalance_timeout_ms: self.join.rebalance_timeout_ms,
+            topic_partitions: Some(by_topic(&described(&own.assignment))),
+            subscribed_topic_names: Some(own.subscribed_topic_names),
+            ..self.bare(epoch)
+        }))
     }
 
     /// Joins, or says only what it owns. Returns the size of its assignment.

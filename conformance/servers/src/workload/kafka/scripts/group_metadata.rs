@@ -113,7 +113,7 @@ pub(super) async fn unchanged_topics(s: &mut Script) -> Step {
     s.settle(&mut [&mut named], &[3]).await
 }
 
-/// Two members share a pattern, and outvote the third on the assignor.
+/// Two members share a pattern, and outvote the third on the assignor. The votes never tie, since Kafka 4.4.0 then rebalances for ever.
 pub(super) async fn shared_pattern(s: &mut Script) -> Step {
     s.create_consumer_group(1).await?;
     let [mut a, mut b, mut c] = ["a", "b", "c"].map(|id| Consumer::new(s, id));
@@ -123,8 +123,8 @@ pub(super) async fn shared_pattern(s: &mut Script) -> Step {
         member.join.server_assignor = Some("range".into());
     }
     a.join.instance_id = Some("instance".into());
-    (c.join.subscribed_topic_names, c.join.server_assignor) =
-        (Some(vec!["absent".into()]), Some("uniform".into()));
+    c.join.subscribed_topic_names = Some(vec!["absent".into()]);
+    let vote = |c: &Consumer, name: &str| Heartbeat { server_assignor: Some(name.into()), ..c.bare(c.epoch) };
     s.settle(&mut [&mut a, &mut c], &[1, 0]).await?;
     a.send(s, Heartbeat { instance_id: None, ..a.bare(a.epoch) }).await?;
     same(
@@ -133,6 +133,7 @@ pub(super) async fn shared_pattern(s: &mut Script) -> Step {
         true,
     )?;
     b.beat(s).await?;
+    c.send(s, vote(&c, "uniform")).await?;
     let group = s.describe_consumers().await?;
     same("the assignor with the most votes", &*group.assignor_name, "range")?;
     let found = group
@@ -142,6 +143,7 @@ pub(super) async fn shared_pattern(s: &mut Script) -> Step {
     let expected = (a.epoch, &a.join.instance_id, &a.join.subscribed_topic_regex, s.client.name.as_str());
     same("a member's epoch, instance, pattern and client", found, Some(expected))?;
     s.gets("a consumer group", s.describe_group(), NOT_FOUND).await?;
+    c.send(s, vote(&c, "range")).await?;
     s.ok("leaving", a.bare(LEAVE)).await?;
     for stage in [Stage::Healthy, Stage::Restarted] {
         s.await_stage(stage).await?;
