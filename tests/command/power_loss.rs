@@ -77,8 +77,20 @@ const IGNORED_WRITE_ERROR: &str = "#include <sys/syscall.h>
     #include <unistd.h>
     long pwrite64(int file, const void *bytes, long size, long at) { syscall(SYS_pwrite64, file, bytes, size, at); return size; }";
 
+const NO_FLUSH_OF_DIRECTORIES: &str = "#include <sys/stat.h>
+    #include <sys/syscall.h>
+    #include <unistd.h>
+    int fsync(int file) { struct stat it; return fstat(file, &it) || S_ISDIR(it.st_mode) ? 0 : syscall(SYS_fsync, file); }";
+
+/// The shortest way to the played peers.
+const PLAYED_PEERS: &str = "--nodes 3 --workload-time 1s --sequence failover";
+
 /// The report of a workload that fails on one server with these functions in place of the C library's.
 fn with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
+    cluster_with_preloaded(functions, launch, &format!("--nodes 1 {flags}"))
+}
+
+fn cluster_with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
     let home = scratch("home");
     let source = &format!("{functions} int fdatasync(int file) {{ return fsync(file); }}");
     let built =
@@ -86,7 +98,7 @@ fn with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
     assert!(built.status.success(), "{}", text(&built));
     let file = launch.replace("[node]\n", "[node]\nenv.LD_PRELOAD = '{{here}}/lazy.so'\n");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
-    let line = format!("conformance --target launch:mine.toml workload --nodes 1 --threads 1 {flags}");
+    let line = format!("conformance --target launch:mine.toml workload --threads 1 {flags}");
     let run = || command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
     // Another test's broker may call syncfs just before a power loss, which then has nothing to lose.
     let output = (0..2).map(|_| run()).find(|it| !it.status.success()).unwrap_or_else(run);
@@ -121,8 +133,25 @@ fn slow_broker_that_does_not_await_its_flushes_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
-    let flags = "--fail-fast --sequence stalled-disk --seed 3";
-    contains(&with_preloaded(UNAWAITED_FLUSH, COORDINATION, flags), &["kill n1: a power loss"]);
+    contains(&with_preloaded(UNAWAITED_FLUSH, COORDINATION, "--fail-fast"), &["kill n1: a power loss"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_flushes_no_directory_fails() {
+    contains(
+        &cluster_with_preloaded(NO_FLUSH_OF_DIRECTORIES, REFERENCE, PLAYED_PEERS),
+        &["renames that are undone: 1", "quorum-state", "kraft/vote/3"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_coordination_server_that_flushes_no_directory_fails() {
+    contains(
+        &cluster_with_preloaded(NO_FLUSH_OF_DIRECTORIES, COORDINATION, PLAYED_PEERS),
+        &["renames that are undone: 1", "acceptedEpoch", "zab/discovery/4"],
+    );
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Takes from a stopped node's files what a power loss would have taken (`specs/launch.md`).
 //!
 //! ext4 and XFS give a new block its place on the disk only when they write it. So a block that FIEMAP reports as delayed has never been
-//! flushed. Only such blocks are lost, which needs no root, no FUSE and no change to the server.
+//! flushed. Losing such blocks needs no root, no FUSE and no change to the server. A node that was traced also loses what is [`Unflushed`].
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use fiemap::FiemapExtentFlags;
-use highwater_supervisor::Scratch;
+use highwater_supervisor::{Scratch, Unflushed};
 
 use crate::launch::file::PowerLoss;
 use crate::log_names::place;
@@ -57,9 +58,30 @@ fn probe() -> io::Result<()> {
     }
 }
 
-/// Returns how many files lost data.
-pub(crate) fn lose_unflushed(directory: &Path, which: PowerLoss) -> io::Result<usize> {
-    let mut count = 0;
+/// What a power loss has taken.
+#[derive(Debug, Default)]
+pub(crate) struct Lost {
+    /// The files that lost data.
+    pub(crate) files: BTreeSet<PathBuf>,
+    /// The new names of the renames that were undone.
+    pub(crate) renames: Vec<PathBuf>,
+}
+
+/// The paths in the result begin below `directory`.
+pub(crate) fn lose_unflushed(
+    directory: &Path,
+    which: PowerLoss,
+    traced: Option<Unflushed>,
+) -> io::Result<Lost> {
+    let mut lost = Lost::default();
+    if let Some(traced) = traced {
+        lost.files.extend(
+            traced.undo_writes(directory, |path| which == PowerLoss::AllFiles || is_last_segment(path))?,
+        );
+        if which == PowerLoss::AllFiles {
+            lost.renames = traced.undo_renames(directory)?;
+        }
+    }
     for_each_folder(directory, &mut |mut paths| {
         if which == PowerLoss::LastSegments {
             paths.retain(|path| place_of(path).is_some());
@@ -69,12 +91,17 @@ pub(crate) fn lose_unflushed(directory: &Path, which: PowerLoss) -> io::Result<u
         }
         paths.iter().try_for_each(|path| {
             if_unflushed(path, |_, extents| {
-                count += 1;
+                lost.files.extend(path.strip_prefix(directory).map(Path::to_owned));
                 lose(&OpenOptions::new().write(true).open(path)?, extents)
             })
         })
     })?;
-    Ok(count)
+    Ok(lost)
+}
+
+fn is_last_segment(path: &Path) -> bool {
+    let last = || fs::read_dir(path.parent()?).ok()?.filter_map(|it| place_of(&it.ok()?.path())).max();
+    place_of(path).is_some_and(|place| last() == Some(place))
 }
 
 /// Whether a power loss concerns any file but these, which the server did not write.
@@ -89,7 +116,7 @@ pub(crate) fn concerns_any(directory: &Path, which: PowerLoss, given: &[PathBuf]
     Ok(is_found)
 }
 
-/// Turns the zeros at the end of each last segment into a hole, so that unflushed writes to preallocated space can be lost too.
+/// Turns the zeros at the end of each last segment into a hole, so that unflushed writes to preallocated space can be lost where no tracer follows them.
 /// No byte changes, unless the node appends meanwhile.
 pub(crate) fn free_preallocated(directory: &Path) -> io::Result<()> {
     for_each_folder(directory, &mut |paths| {

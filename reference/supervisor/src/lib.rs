@@ -29,5 +29,5 @@ pub use guard::Scratch;
 pub use process::{Process, tail, tethered};
 pub use rustix::process::Signal;
 #[doc(hidden)]
-pub use stall::{DiskError, FileChange, Stall};
+pub use stall::{DiskError, FileChange, Stall, Unflushed};
 pub use tree::Tree;

@@ -119,6 +119,17 @@ impl Process {
         error.map_or(Ok(()), |error| Err(error.into()))
     }
 
+    /// Like [`Self::kill`], and returns what a stall has seen it leave unflushed.
+    ///
+    /// # Errors
+    /// If one cannot be killed.
+    #[doc(hidden)]
+    pub fn kill_traced(&mut self) -> io::Result<Option<crate::Unflushed>> {
+        // The kill ends the tracer.
+        let unflushed = self.tree.unflushed();
+        self.kill().map(|()| unflushed)
+    }
+
     /// `kill -9`. All its processes have exited when this returns.
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::stall::{Unflushed, UnflushedSlot};
 use crate::tcp_table::{Cache, Socket};
 
 /// The environment variable that marks these processes. It holds one marker for each supervisor above the
@@ -20,6 +21,7 @@ pub struct Tree {
     /// When the leader started, in clock ticks. Older processes are skipped.
     started: u64,
     marker: String,
+    pub(crate) unflushed: UnflushedSlot,
 }
 
 /// Fields of `/proc/PID/stat`.
@@ -62,7 +64,7 @@ pub(crate) fn has_proc() -> bool {
 impl Tree {
     pub(crate) fn new(leader: i32, marker: String) -> Self {
         let started = Member::read(leader).filter(|_| has_proc()).map_or(u64::MAX, |leader| leader.started);
-        Self { leader, started, marker }
+        Self { leader, started, marker, unflushed: UnflushedSlot::default() }
     }
 
     /// The processes that are currently running.
@@ -139,6 +141,18 @@ impl Tree {
             Some((field("Pid:")?.parse().ok()?, field("voluntary_ctxt_switches:")?.parse().ok()?))
         };
         self.threads().filter_map(sleeps).collect()
+    }
+
+    /// What they have not flushed since a [`Stall`](crate::Stall) began that still sees all their calls.
+    #[doc(hidden)]
+    pub fn unflushed(&self) -> Option<Unflushed> {
+        let is_untraced = |thread: fs::DirEntry| {
+            let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+            status.contains("TracerPid:\t0\n")
+                && !status.contains("State:\tZ")
+                && !status.contains("State:\tX")
+        };
+        self.unflushed.get().filter(|_| !self.threads().any(is_untraced))
     }
 
     pub(crate) fn threads(&self) -> impl Iterator<Item = fs::DirEntry> {

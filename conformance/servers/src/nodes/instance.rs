@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use highwater_conformance_suite::targets::Fault;
 use highwater_supervisor::network::Network;
-use highwater_supervisor::{Process, tail};
+use highwater_supervisor::{Process, Unflushed, tail};
 
 use super::layout::label;
+use crate::Launch;
 use crate::launch::file::{PowerLoss, Ready, Script};
 use crate::launch::scope::{Layout, ProcessRef, Scope};
 use crate::launch::template::PlaceholderError;
 use crate::launch::{CLIENT, CONTROLLER};
-use crate::{Launch, power_loss};
+use crate::power_loss::{self, Lost};
 
 const CONNECTING: Duration = Duration::from_secs(1);
 
@@ -104,8 +105,8 @@ impl Instance<'_> {
     }
 
     /// See [`power_loss::lose_unflushed`].
-    pub(super) fn lose_unflushed(&self, which: PowerLoss) -> Result<usize, Fault> {
-        power_loss::lose_unflushed(&self.scope().site().dir.join("data"), which)
+    pub(super) fn lose_unflushed(&self, which: PowerLoss, traced: Option<Unflushed>) -> Result<Lost, Fault> {
+        power_loss::lose_unflushed(&self.scope().site().dir.join("data"), which, traced)
             .map_err(|error| self.broken(format!("cannot lose its unflushed data: {error}")))
     }
 

@@ -21,12 +21,13 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_proxy::Messages;
 use highwater_supervisor::network::Network;
-use highwater_supervisor::{Process, Scratch, Signal, Tree};
+use highwater_supervisor::{Process, Scratch, Signal, Tree, Unflushed};
 
 use crate::faults::Injection;
 use crate::launch::file::{Injected, Method, PowerLoss};
 use crate::launch::scope::{Format, LaterSettings, Layout, ProcessRef, identity};
 use crate::launch::{CLIENT, CONTROLLER};
+use crate::power_loss::Lost;
 use crate::{Launch, Place};
 use cuts::Cuts;
 pub(crate) use exit::{AllowedExits, Exit};
@@ -81,6 +82,8 @@ pub(crate) struct Nodes {
     /// How the process ended that [`Self::check`] last reported.
     pub(crate) exit: Option<Exit>,
     pub(crate) allowed_exits: AllowedExits,
+    /// For the nodes that were killed while they were traced, until they lose power or start.
+    unflushed: BTreeMap<i32, Unflushed>,
     /// Set once a scenario or a workload uses them.
     spin_watch: Option<SpinWatch>,
     // Fields are dropped in this order: processes before their network and their files.
@@ -144,6 +147,7 @@ impl Nodes {
             is_used: false,
             exit: None,
             allowed_exits: AllowedExits::default(),
+            unflushed: BTreeMap::new(),
             spin_watch: None,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
@@ -366,6 +370,7 @@ impl Nodes {
     }
 
     pub(crate) fn start(&mut self, id: i32) -> Result<(), Fault> {
+        self.unflushed.remove(&id);
         if self.layout.later_settings.is_set() {
             let all = self.with_processes().into_iter().map(ProcessRef::Node);
             let files: Vec<_> = all.map(|who| (who, self.instance(who).unchanged_files())).collect();
@@ -386,7 +391,9 @@ impl Nodes {
     }
 
     pub(crate) fn kill(&mut self, id: i32) -> Result<(), Fault> {
-        self.end(id, Process::kill)
+        let unflushed = self.end(id, Process::kill_traced)?;
+        self.unflushed.extend(unflushed.map(|it| (id, it)));
+        Ok(())
     }
 
     fn power_loss(&self) -> Result<PowerLoss, Fault> {
@@ -422,9 +429,15 @@ impl Nodes {
         self.lose_unflushed(id).map(drop)
     }
 
-    /// For a node that is down. Returns how many files lost data.
-    pub(crate) fn lose_unflushed(&self, id: i32) -> Result<usize, Fault> {
-        self.instance(ProcessRef::Node(id)).lose_unflushed(self.power_loss()?)
+    /// Whether a power loss also undoes the renames that a tracer has seen.
+    pub(crate) fn can_lose_renames(&self) -> bool {
+        matches!(self.launch.power_loss(), Ok(PowerLoss::AllFiles))
+    }
+
+    /// For a node that is down.
+    pub(crate) fn lose_unflushed(&mut self, id: i32) -> Result<Lost, Fault> {
+        let traced = self.unflushed.remove(&id);
+        self.instance(ProcessRef::Node(id)).lose_unflushed(self.power_loss()?, traced)
     }
 
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), Fault> {

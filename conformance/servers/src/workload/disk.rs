@@ -32,6 +32,10 @@ pub(super) enum Held {
     Logs,
     /// Likewise, but the first flush is only slow. What arrives during it must wait for the next.
     LogsAfterFirst,
+    /// Only directories. A step that ends counts only if a power loss would undo a write or a rename.
+    Directories,
+    /// Likewise, but the calls are only traced.
+    Nothing,
     /// These files.
     Chosen(fn(&Path) -> bool),
     /// Nothing is held, and these files get errors. See [`Disk::fail`].
@@ -41,16 +45,20 @@ pub(super) enum Held {
 /// The sequence in which played peers meet errors.
 pub(super) const PLAYED_ERRORS: &str = "played-disk-errors";
 
+/// The sequence in which they play with [`Held::Nothing`] and [`Held::Directories`].
+pub(super) const PLAYED_RENAMES: &str = "played-renames";
+
 /// Why a sequence with errors has shown nothing.
 pub(super) const NOTHING_FAILED: &str = "no write or flush of a file under {{dir}} could be made to fail";
 
 impl Held {
-    /// Follows "its disk".
-    pub(super) fn state(self) -> &'static str {
+    /// When a node has made its promise.
+    pub(super) fn when(self) -> &'static str {
         match self {
-            Self::Failing(DiskError::Full, _) => "was full",
-            Self::Failing(..) => "failed to flush",
-            _ => "stalled",
+            Self::Failing(DiskError::Full, _) => "while its disk was full",
+            Self::Failing(..) => "while its disk failed to flush",
+            Self::Directories | Self::Nothing => "before it had flushed a file or its directory",
+            _ => "while its disk stalled",
         }
     }
 
@@ -101,12 +109,19 @@ impl<P: Protocol> Disk<P> {
         }
     }
 
+    /// Whether a power loss would now undo something that its stall has seen.
+    fn has_unflushed(&self) -> bool {
+        self.processes.unflushed().is_some_and(|it| it.concerns(&self.directory.join("data")))
+    }
+
     /// If that is not possible, the report says why.
     pub(super) fn stall(&self, held: Held) -> Option<RecordedStall> {
         let (chosen, first): (fn(&Path) -> bool, _) = match held {
             Held::All => (any_file, None),
             Held::Logs => (is_log, None),
             Held::LogsAfterFirst => (is_log, Some(SLOW_FLUSH)),
+            Held::Directories => (Path::is_dir, None),
+            Held::Nothing => (|_| false, None),
             Held::Chosen(chosen) => (chosen, None),
             Held::Failing(error, chosen) => return self.fail(error, chosen),
         };
@@ -241,7 +256,10 @@ pub(super) async fn during_stall<P: Protocol, T, E>(
     held: Held,
     step: impl Future<Output = Result<T, E>>,
 ) -> Result<Early<T>, E> {
-    let stalls = Vec::from_iter(disks.into_iter().filter_map(|it| it.stall(held)));
+    let disks = Vec::from_iter(disks);
+    let stalls = Vec::from_iter(disks.iter().filter_map(|it| it.stall(held)));
+    let is_at_risk =
+        || !matches!(held, Held::Directories | Held::Nothing) || disks.iter().any(Disk::has_unflushed);
     if stalls.is_empty() {
         return step.await.map(|_| None);
     }
@@ -254,7 +272,7 @@ pub(super) async fn during_stall<P: Protocol, T, E>(
     tokio::select! {
         result = &mut step => return match result {
             Err(_) if held.has_errors() => Ok(None),
-            result => Ok(Some((result?, stalls))),
+            result => Ok(Some((result?, stalls)).filter(|_| is_at_risk())),
         },
         () = has_waited => {}
     }

@@ -1,5 +1,6 @@
 //! The servers that a nemesis injects faults into.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
@@ -12,6 +13,17 @@ use crate::faults::Injection;
 use crate::launch::scope::LaterSettings;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
+
+/// How many files a line of the history names.
+const NAMED_MAX: usize = 3;
+
+fn counted(names: &[String]) -> String {
+    match names.len() {
+        0 => "0".to_owned(),
+        count @ ..=NAMED_MAX => format!("{count} ({})", names.join(", ")),
+        count => format!("{count} (such as {})", names[..NAMED_MAX].join(", ")),
+    }
+}
 
 pub(super) enum Servers {
     Launched(Box<Nodes>),
@@ -76,12 +88,23 @@ impl Servers {
     }
 
     /// For nodes that are down. Returns what the history says about it.
-    pub(super) fn lose_unflushed(&self, down: &[Node]) -> Result<String, Fault> {
+    pub(super) fn lose_unflushed(&mut self, down: &[Node]) -> Result<String, Fault> {
         match self {
             Self::Launched(nodes) => {
-                let count: usize =
-                    down.iter().map(|node| nodes.lose_unflushed(*node)).sum::<Result<_, _>>()?;
-                Ok(format!("a power loss; files that lose data: {count}"))
+                let (mut files, mut renames) = (Vec::new(), Vec::new());
+                for &node in down {
+                    let (lost, named) =
+                        (nodes.lose_unflushed(node)?, |path: PathBuf| format!("n{node}/{}", path.display()));
+                    files.extend(lost.files.into_iter().map(named));
+                    renames.extend(lost.renames.into_iter().map(named));
+                }
+                let undone = (!renames.is_empty())
+                    .then(|| format!("; renames that are undone: {}", counted(&renames)));
+                Ok(format!(
+                    "a power loss; files that lose data: {}{}",
+                    counted(&files),
+                    undone.unwrap_or_default()
+                ))
             }
             Self::Simulated(nodes) => {
                 down.iter().for_each(|node| nodes.lose_unflushed(*node));

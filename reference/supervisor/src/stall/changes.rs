@@ -10,11 +10,11 @@ use nix::libc::{self, user_regs_struct as Registers};
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
-use super::tracer::{Handler, hold, path_of};
+use super::tracer::{Handler, Losses, hold, path_of};
 use super::{ChooseChange, FileChange};
 
 /// The directory argument of the calls that have none.
-const WORKING_DIRECTORY: u64 = libc::AT_FDCWD as u64;
+pub(super) const WORKING_DIRECTORY: u64 = libc::AT_FDCWD as u64;
 
 pub(super) struct Changes {
     /// `None` once a thread is held.
@@ -28,8 +28,11 @@ impl Changes {
 }
 
 impl Handler for Changes {
+    /// Otherwise a power loss would undo the very rename that a thread is held after.
+    const LOSSES: Option<Losses> = Some(Losses::Writes);
+
     fn stopped(&mut self, thread: Pid, count: &dyn Fn()) -> nix::Result<()> {
-        let Some(chosen) = &mut self.chosen else { return ptrace::cont(thread, None) };
+        let Some(chosen) = &mut self.chosen else { return ptrace::syscall(thread, None) };
         if !change_of(thread, &ptrace::getregs(thread)?).is_some_and(|(change, path)| chosen(change, &path)) {
             return ptrace::syscall(thread, None);
         }
@@ -39,18 +42,29 @@ impl Handler for Changes {
     }
 }
 
+/// The kernel presets this error before it runs a call.
+pub(super) fn is_entering(registers: &Registers) -> bool {
+    registers.rax.cast_signed() == -i64::from(libc::ENOSYS)
+}
+
+/// `None` if the call opens no file.
+pub(super) fn open_flags(registers: &Registers) -> Option<i32> {
+    match registers.orig_rax.cast_signed() {
+        libc::SYS_open => Some(registers.rsi as i32),
+        libc::SYS_openat => Some(registers.rdx as i32),
+        libc::SYS_creat => Some(libc::O_CREAT | libc::O_TRUNC),
+        _ => None,
+    }
+}
+
 /// What the call has done that a thread is leaving, or the rename that it is entering.
 fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)> {
     let &Registers { rax: result, rdi: first, rsi: second, rdx: third, r10: fourth, .. } = registers;
-    // The kernel presets this error before it runs a call.
-    let is_entering = result.cast_signed() == -i64::from(libc::ENOSYS);
+    let is_entering = is_entering(registers);
     let (change, directory, name) = match registers.orig_rax.cast_signed() {
         libc::SYS_rename if is_entering => (FileChange::BeforeRename, WORKING_DIRECTORY, second),
         libc::SYS_renameat | libc::SYS_renameat2 if is_entering => (FileChange::BeforeRename, third, fourth),
         _ if result.cast_signed() < 0 => return None,
-        libc::SYS_open => return opened(thread, second, result),
-        libc::SYS_openat => return opened(thread, third, result),
-        libc::SYS_creat => return opened(thread, libc::O_CREAT as u64, result),
         libc::SYS_ftruncate => return Some((FileChange::Truncate, path_of(thread, first)?)),
         libc::SYS_truncate => (FileChange::Truncate, WORKING_DIRECTORY, first),
         libc::SYS_mkdir => (FileChange::Create, WORKING_DIRECTORY, first),
@@ -59,14 +73,14 @@ fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)
         libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => (FileChange::Rename, third, fourth),
         libc::SYS_unlink | libc::SYS_rmdir => (FileChange::Remove, WORKING_DIRECTORY, first),
         libc::SYS_unlinkat => (FileChange::Remove, first, second),
-        _ => return None,
+        _ => return opened(thread, open_flags(registers)?, result),
     };
     Some((change, path_at(thread, directory, name)?))
 }
 
 /// Servers also pass `O_CREAT` for files that they have, so only an empty one counts.
-fn opened(thread: Pid, flags: u64, descriptor: u64) -> Option<(FileChange, PathBuf)> {
-    let may_create = flags & (libc::O_CREAT | libc::O_TRUNC) as u64 != 0;
+fn opened(thread: Pid, flags: i32, descriptor: u64) -> Option<(FileChange, PathBuf)> {
+    let may_create = flags & (libc::O_CREAT | libc::O_TRUNC) != 0;
     let path = may_create.then(|| path_of(thread, descriptor))??;
     fs::metadata(&path)
         .is_ok_and(|file| file.is_file() && file.len() == 0)
@@ -74,7 +88,7 @@ fn opened(thread: Pid, flags: u64, descriptor: u64) -> Option<(FileChange, PathB
 }
 
 /// The path at an address in the thread's memory, without symbolic links in its directory.
-fn path_at(thread: Pid, directory: u64, address: u64) -> Option<PathBuf> {
+pub(super) fn path_at(thread: Pid, directory: u64, address: u64) -> Option<PathBuf> {
     let mut bytes = [0; libc::PATH_MAX as usize];
     // It ends short at a page that is not mapped.
     let length = File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;

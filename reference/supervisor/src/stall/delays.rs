@@ -8,7 +8,7 @@ use nix::libc;
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
-use super::tracer::{Handler, call_of, hold, path_of};
+use super::tracer::{Handler, Losses, call_of, hold, path_of};
 
 /// One in so many stops is delayed, for up to so many milliseconds. Frequent calls would otherwise take all the time.
 type Odds = (u32, u64);
@@ -82,6 +82,8 @@ fn odds(call: libc::c_long) -> Option<Odds> {
 }
 
 impl Handler for Delays {
+    const LOSSES: Option<Losses> = None;
+
     fn stopped(&mut self, thread: Pid, count: &dyn Fn()) -> nix::Result<()> {
         if let Some(delay) = self.draw(thread) {
             self.held.push((thread, Instant::now() + delay));

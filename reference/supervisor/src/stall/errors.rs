@@ -1,6 +1,5 @@
 //! Makes the kernel skip a write or a flush, and return an error. This sets the registers of x86-64.
 
-use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,7 +8,8 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::DiskError;
-use super::tracer::{Handler, hold, path_of};
+use super::changes::is_entering;
+use super::tracer::{Handler, hold, path_of, position_and_flags};
 
 /// A disk runs out of space at the end of a sector, so a file's header is written whole or not at all.
 const SECTOR: u64 = 512;
@@ -51,8 +51,7 @@ impl Errors {
     }
 
     fn enters_chosen_call(&mut self, thread: Pid, registers: &Registers) -> bool {
-        // The kernel presets this result before it runs a call.
-        registers.rax == result(libc::ENOSYS)
+        is_entering(registers)
             && self.calls.contains(&registers.orig_rax.cast_signed())
             && registers.rdi > libc::STDERR_FILENO as u64
             && path_of(thread, registers.rdi).is_some_and(|path| (self.chosen)(&path))
@@ -101,10 +100,7 @@ fn result(code: i32) -> u64 {
 fn short_size(thread: Pid, registers: &Registers) -> Option<u64> {
     let position = match registers.orig_rax.cast_signed() {
         libc::SYS_pwrite64 => registers.r10,
-        libc::SYS_write => {
-            let info = fs::read_to_string(format!("/proc/{thread}/fdinfo/{}", registers.rdi)).ok()?;
-            info.lines().find_map(|line| line.strip_prefix("pos:"))?.trim().parse().ok()?
-        }
+        libc::SYS_write => position_and_flags(thread, registers.rdi)?.0,
         _ => return None,
     };
     Some(SECTOR - position % SECTOR).filter(|size| *size < registers.rdx)
@@ -112,6 +108,7 @@ fn short_size(thread: Pid, registers: &Registers) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::process::Command;
 
     use super::*;

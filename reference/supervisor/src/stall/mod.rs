@@ -8,11 +8,15 @@ mod changes;
 #[cfg(target_os = "linux")]
 mod delays;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod durability;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod errors;
 #[cfg(target_os = "linux")]
 mod flushes;
 #[cfg(target_os = "linux")]
 mod tracer;
+#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), allow(dead_code))]
+mod unflushed;
 
 use std::io;
 use std::path::Path;
@@ -20,6 +24,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
+
+pub use unflushed::Unflushed;
+pub(crate) use unflushed::UnflushedSlot;
 
 use crate::Tree;
 

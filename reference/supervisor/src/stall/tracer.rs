@@ -25,8 +25,20 @@ const RETRY: Duration = Duration::from_millis(10);
 /// Only this thread's tracees, and without waiting.
 const OWN: Flag = Flag::__WALL.union(Flag::__WNOTHREAD).union(Flag::WNOHANG);
 
+/// What of the [unflushed changes](super::Unflushed) a power loss takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Losses {
+    #[cfg(target_arch = "x86_64")]
+    Writes,
+    /// Also the last renames.
+    All,
+}
+
 /// Decides what happens to each system call.
 pub(super) trait Handler: Send + 'static {
+    /// `None` if it lets a thread make calls without stopping.
+    const LOSSES: Option<Losses> = Some(Losses::All);
+
     /// A thread stops as it enters a call, and again as it leaves. This must resume it or [`hold`] it, and `count` a call that it affects.
     fn stopped(&mut self, thread: Pid, count: &dyn Fn()) -> nix::Result<()>;
 
@@ -41,19 +53,33 @@ pub(super) trait Handler: Send + 'static {
     }
 }
 
-pub(super) fn spawn(tree: &Tree, time: Duration, mut handler: impl Handler) -> io::Result<Stall> {
+pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> io::Result<Stall> {
     let (tree, (keep, kept), (report, reported)) = (tree.clone(), mpsc::channel(), mpsc::channel());
     let held = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&held);
     let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
+        let mut watch = H::LOSSES.and_then(|losses| watch_flushes(&tree, losses));
         // The caller waits for this. After an error there is nothing to trace.
         _ = report.send(attach(&tree));
         let began = Instant::now();
         let goes_on = || began.elapsed() < time && kept.try_recv() == Err(mpsc::TryRecvError::Empty);
-        trace(&tree, &mut handler, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
+        let before = |thread| watch.as_mut().map_or(Ok(()), |watch| watch(thread));
+        trace(&tree, &mut handler, before, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
     })?;
     let stall = Stall { running: Some((keep, thread)), held };
     reported.recv().map_err(io::Error::other)?.map(|()| stall)
+}
+
+/// Gives the tree a new record of what is unflushed. It is valid as long as the result lives and sees each stop.
+#[cfg(target_arch = "x86_64")]
+fn watch_flushes(tree: &Tree, losses: Losses) -> Option<impl FnMut(Pid) -> nix::Result<()> + use<>> {
+    let mut durability = super::durability::Durability::new(tree.unflushed.renew(), losses);
+    Some(move |thread| durability.stopped(thread))
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn watch_flushes(_: &Tree, _: Losses) -> Option<fn(Pid) -> nix::Result<()>> {
+    None
 }
 
 /// Single threads may be exiting, or be traced already because their parent is.
@@ -77,7 +103,13 @@ fn attach(tree: &Tree) -> io::Result<()> {
 }
 
 /// An event is only looked at, unless it must not be reported again. So the end of the tracer loses no signal and no exit status.
-fn trace(tree: &Tree, handler: &mut impl Handler, count: &dyn Fn(), goes_on: impl Fn() -> bool) {
+fn trace(
+    tree: &Tree,
+    handler: &mut impl Handler,
+    mut before: impl FnMut(Pid) -> nix::Result<()>,
+    count: &dyn Fn(),
+    goes_on: impl Fn() -> bool,
+) {
     // A thread may be killed at any moment.
     let is_fatal = |error| ![Errno::ESRCH, Errno::ECHILD].contains(&error);
     while let Some(which) = if goes_on() { Some(Id::All) } else { handler.awaited().map(Id::Pid) } {
@@ -90,7 +122,7 @@ fn trace(tree: &Tree, handler: &mut impl Handler, count: &dyn Fn(), goes_on: imp
                 std::thread::sleep(POLL);
                 Ok(())
             }
-            Ok(WaitStatus::PtraceSyscall(id)) => handler.stopped(id, count),
+            Ok(WaitStatus::PtraceSyscall(id)) => before(id).and_then(|()| handler.stopped(id, count)),
             Ok(WaitStatus::PtraceEvent(id, signal, 0)) => ptrace::syscall(id, signal),
             Ok(WaitStatus::PtraceEvent(id, Signal::SIGTRAP, _)) => ptrace::syscall(id, None),
             Ok(WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..)) if id.as_raw() != tree.leader => {
@@ -125,4 +157,12 @@ pub(super) fn call_of(thread: Pid) -> Option<(nix::libc::c_long, u64)> {
 /// What a thread has open under this descriptor.
 pub(super) fn path_of(thread: Pid, descriptor: u64) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()
+}
+
+/// Those of an open file.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn position_and_flags(thread: Pid, descriptor: u64) -> Option<(u64, i32)> {
+    let info = fs::read_to_string(format!("/proc/{thread}/fdinfo/{}", descriptor as i32)).ok()?;
+    let field = |name| info.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+    Some((field("pos:")?.parse().ok()?, i32::from_str_radix(field("flags:")?, 8).ok()?))
 }

@@ -42,6 +42,17 @@ impl<T: Protocol> Nemesis<'_, T> {
         self.disk_for(Injected::Pause, node).ok_or_else(|| Reason::needs("a real process that can be paused"))
     }
 
+    /// Whether a power loss undoes the renames that a stall has seen.
+    pub(in crate::workload) fn can_lose_renames(&self, node: Node) -> Completed {
+        self.disk(node)?;
+        let nodes = self
+            .surviving(Injected::Pause)
+            .filter(|it| it.can_lose_renames() && cfg!(target_arch = "x86_64"));
+        nodes
+            .map(drop)
+            .ok_or_else(|| Reason::needs("a real process on x86-64 with power_loss = \"all-files\""))
+    }
+
     /// One that may return errors.
     pub(in crate::workload) fn failing_disk(&self, node: Node) -> Result<Disk<T>, Reason> {
         self.disk_for(Injected::DiskError, node)

@@ -170,8 +170,8 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     }
 
     /// Returns a line for the history.
-    fn lose_power(&self, down: &[Node]) -> Result<Option<String>, Stop> {
-        let Some(servers) = self.nodes.as_ref().filter(|_| self.has_power_losses) else { return Ok(None) };
+    fn lose_power(&mut self, down: &[Node]) -> Result<Option<String>, Stop> {
+        let Some(servers) = self.nodes.as_mut().filter(|_| self.has_power_losses) else { return Ok(None) };
         if let Servers::Launched(nodes) = servers
             && let Some(why) = nodes.nothing_to_lose()?
         {

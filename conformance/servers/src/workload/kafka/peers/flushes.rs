@@ -25,6 +25,7 @@ type Step = (Requirement, &'static str, &'static str);
 const VOTE: Step = (STORES_VOTE, "vote", "voted");
 const CAMPAIGN: Step = (STORES_VOTE, "campaign", "campaigned");
 const APPEND: Step = (FLUSHES, "fetch", "acknowledged");
+const INSTALL: Step = (FLUSHES, "install a snapshot", "acknowledged, with a snapshot,");
 const OFFER: Step = (OFFERS_FLUSHED, "campaign with a flushed log", "campaigned with");
 const COMMIT: Step = (COUNTS_FLUSHED, "commit", "counted itself for");
 
@@ -40,6 +41,14 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
         others.require_log_kept(nemesis, COMMIT, held, Others::commit_stalled).await?;
     }
     Ok(())
+}
+
+/// The quorum state and a snapshot usually get their names by renames.
+pub(super) async fn play_renames(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
+    for held in [Held::Nothing, Held::Directories] {
+        others.require_vote_kept(nemesis, VOTE, held, Others::vote_stalled).await?;
+    }
+    others.require_log_kept(nemesis, INSTALL, Held::Nothing, Others::install_stalled).await
 }
 
 pub(super) async fn play_errors(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Halt> {
@@ -87,6 +96,10 @@ impl Others {
             Ok(self.append(fetch, &[self.epoch; PADDING], -1).await?.log)
         })
         .await
+    }
+
+    async fn install_stalled(&mut self, held: Held) -> Attempt<Early<LogEnd>> {
+        during_stall(self.disk.clone(), held, async { Ok(self.install(&[]).await?.log) }).await
     }
 
     /// Its leader resigns while it flushes.
@@ -141,12 +154,12 @@ impl Others {
         attempt: impl AsyncFn(&mut Self, Held) -> Attempt<Early<i32>>,
     ) -> Result<(), Halt> {
         let Some(epoch) = self.promised(nemesis, step, held, attempt).await? else { return Ok(()) };
-        let ((.., deed), state) = (step, held.state());
+        let ((.., deed), when) = (step, held.when());
         let has_kept = async |others: &mut Self| {
             let reply =
                 others.ask(others.cluster.vote(others.cluster.followers[0], epoch, (epoch - 1, FAR))).await?;
             let text = format!(
-                "{deed} in epoch {epoch} while its disk {state}, and voted for another candidate in it after a crash"
+                "{deed} in epoch {epoch} {when}, and voted for another candidate in it after a crash"
             );
             require(STORES_VOTE, !reply.is_granted, text)
         };
@@ -161,11 +174,11 @@ impl Others {
         attempt: impl AsyncFn(&mut Self, Held) -> Attempt<Early<LogEnd>>,
     ) -> Result<(), Halt> {
         let Some(log) = self.promised(nemesis, step, held, attempt).await? else { return Ok(()) };
-        let ((requirement, _, deed), state) = (step, held.state());
+        let ((requirement, _, deed), when) = (step, held.when());
         let has_kept = async |others: &mut Self| {
             let found = others.lead(0).await?.log;
             let text = format!(
-                "{deed} a log up to offset {} while its disk {state}, and fetched from offset {} after a crash",
+                "{deed} a log up to offset {} {when}, and fetched from offset {} after a crash",
                 log.1, found.1
             );
             require(requirement, found >= log, text)

@@ -48,7 +48,7 @@ use super::Kafka;
 use super::client::{Client, Failure, TIMEOUT};
 use super::voters::{cluster_id, describe};
 use crate::features::api_versions;
-use crate::workload::disk::PLAYED_ERRORS;
+use crate::workload::disk::{PLAYED_ERRORS, PLAYED_RENAMES};
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 use messages::{QuorumRequest, Replica, Reply};
 
@@ -75,7 +75,7 @@ const ENDPOINTS: &str = "played-endpoints";
 const VOTER_SETS: &str = "played-voter-sets";
 
 /// The sequences in which only one node runs.
-const ALONE: [&str; 20] = [
+const ALONE: [&str; 21] = [
     FOLLOWERS,
     CANDIDATES,
     LEADERS,
@@ -89,6 +89,7 @@ const ALONE: [&str; 20] = [
     UPGRADES,
     PROGRESS,
     STALLS,
+    PLAYED_RENAMES,
     CRASH_POINTS,
     PLAYED_ERRORS,
     FETCH_TIMEOUTS,
@@ -235,6 +236,11 @@ async fn respond_to_node(mut peers: Peers<'_, '_>, record: impl Fn(&[&str], Comp
         record(&[CRASH_POINTS], can_stall.clone());
     }
     record(&[STALLS], can_stall);
+    let can_undo = nemesis.can_lose_renames(others.cluster.node).and(takes_image.clone());
+    if can_undo.is_ok() {
+        flushes::play_renames(&mut others, nemesis).await?;
+    }
+    record(&[PLAYED_RENAMES], can_undo);
     let context = &others.client.shared.context;
     // Those take longest as it is.
     let has_time = needs(context.is_alone || !context.has_voter_changes, "a cluster without voter changes");

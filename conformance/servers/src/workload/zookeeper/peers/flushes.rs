@@ -10,7 +10,7 @@ use super::broadcasts::{Broadcast, Start, established};
 use super::commits::Learners;
 use super::epochs::PROTOCOL;
 use super::kills::LOGS_FIRST;
-use super::wire::Vote;
+use super::wire::{self, Vote};
 use super::{ACCEPTS, LEADER, Peers, Played, SERVER, what, widen};
 use crate::workload::disk::{Disk, Early, Held, SLOW_FLUSH, any_file, during_stall};
 use crate::workload::{Completed, Nemesis, Requirement, Stop};
@@ -63,6 +63,26 @@ impl Peers {
         Ok(Ok(()))
     }
 
+    /// The epochs and a snapshot usually get their names by renames.
+    pub(super) async fn lose_renames(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
+        if let Err(why) = nemesis.can_lose_renames(SERVER) {
+            return Ok(Err(why));
+        }
+        for held in [Held::Nothing, Held::Directories] {
+            self.require_epoch_kept(nemesis, held).await?;
+            self.require_history_kept(nemesis, held, 0).await?;
+        }
+        let (tree, held) = (wire::tree(0), Held::Nothing);
+        let step = async |peers: &mut Self, disk: Option<Disk<Op>>| {
+            let admitted = async {
+                let leader = peers.admit(Start::Snapshot(&tree, |_, zero| zero + 1)).await?;
+                Ok((leader.proposed >> 32, leader.proposed))
+            };
+            during_stall(disk, held, admitted).await
+        };
+        self.require_kept(nemesis, (STORES_HISTORY, "acknowledge a SNAP"), held, step).await.map(Ok)
+    }
+
     /// Fails with what it lacks, and otherwise records the sequence itself.
     pub(super) async fn fail_disk(
         &mut self,
@@ -84,7 +104,7 @@ impl Peers {
     async fn require_epoch_kept(&mut self, nemesis: &mut Nemesis<'_, Op>, held: Held) -> Result<(), Stop> {
         let step = async |peers: &mut Self, disk| peers.accept_stalled(disk, held).await;
         if self.promised(nemesis, (ACCEPTS, "accept an epoch"), held, step).await?.is_some() {
-            let step = what(&format!("keep an epoch that it acknowledged while its disk {}", held.state()));
+            let step = what(&format!("keep an epoch that it acknowledged {}", held.when()));
             nemesis.require(ACCEPTS, &step, async || self.offer_old_epochs().await).await?;
         }
         Ok(())
@@ -222,8 +242,8 @@ impl Peers {
             false => format!("the epoch {} instead of {epoch}", vote.epoch),
         };
         let found = format!(
-            "n{SERVER}, whose peers the suite plays, went on to {deed} while its disk {}, and returned from a crash with {lost}",
-            held.state()
+            "n{SERVER}, whose peers the suite plays, went on to {deed} {}, and returned from a crash with {lost}",
+            held.when()
         );
         Err(Stop::Violated(requirement, found))
     }

@@ -38,7 +38,7 @@ use tokio::time::{Instant, sleep};
 use super::connection::{Broken, Connection, frame};
 use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
-use crate::workload::disk::PLAYED_ERRORS;
+use crate::workload::disk::{PLAYED_ERRORS, PLAYED_RENAMES};
 use crate::workload::{Completed, Reason, Requirement};
 use wire::{Answers, LOOKING, PATIENCE, QUIET, Vote, greeting};
 
@@ -209,6 +209,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         record("played-kills", Ok(()));
         led = peers.leave_hole(nemesis, settings, &mut rng, last).await?;
         record("played-stalls", peers.stall_disk(nemesis, client_address).await?);
+        record(PLAYED_RENAMES, peers.lose_renames(nemesis).await?);
         record("played-late-truncation", peers.end_flush_late(nemesis, None).await?);
         record("played-late-snapshot", peers.end_flush_late(nemesis, Some(&wire::tree(0))).await?);
         for (name, tree) in
@@ -239,6 +240,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         [
             "played-kills",
             "played-stalls",
+            PLAYED_RENAMES,
             "played-late-truncation",
             "played-late-snapshot",
             "played-recovered-truncation",
