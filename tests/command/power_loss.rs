@@ -77,12 +77,14 @@ const IGNORED_WRITE_ERROR: &str = "#include <sys/syscall.h>
     #include <unistd.h>
     long pwrite64(int file, const void *bytes, long size, long at) { syscall(SYS_pwrite64, file, bytes, size, at); return size; }";
 
+#[cfg(target_arch = "x86_64")]
 const NO_FLUSH_OF_DIRECTORIES: &str = "#include <sys/stat.h>
     #include <sys/syscall.h>
     #include <unistd.h>
     int fsync(int file) { struct stat it; return fstat(file, &it) || S_ISDIR(it.st_mode) ? 0 : syscall(SYS_fsync, file); }";
 
 /// The shortest way to the played peers.
+#[cfg(target_arch = "x86_64")]
 const PLAYED_PEERS: &str = "--nodes 3 --workload-time 1s --sequence failover";
 
 /// The report of a workload that fails on one server with these functions in place of the C library's.
@@ -137,6 +139,7 @@ fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_flushes_no_directory_fails() {
     contains(
@@ -146,6 +149,7 @@ fn slow_broker_that_flushes_no_directory_fails() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_coordination_server_that_flushes_no_directory_fails() {
     contains(

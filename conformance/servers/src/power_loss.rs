@@ -74,7 +74,7 @@ pub(crate) fn lose_unflushed(
     traced: Option<Unflushed>,
 ) -> io::Result<Lost> {
     let mut lost = Lost::default();
-    if let Some(traced) = traced {
+    if let Some(traced) = traced.filter(|_| !directory.is_symlink()) {
         lost.files.extend(
             traced.undo_writes(directory, |path| which == PowerLoss::AllFiles || is_last_segment(path))?,
         );

@@ -109,9 +109,16 @@ impl<P: Protocol> Disk<P> {
         }
     }
 
-    /// Whether a power loss would now undo something that its stall has seen.
+    /// Whether a power loss would now undo something that its stall has seen. The report says if that is unknown.
     fn has_unflushed(&self) -> bool {
-        self.processes.unflushed().is_some_and(|it| it.concerns(&self.directory.join("data")))
+        let unflushed = self.processes.unflushed();
+        if unflushed.is_none() {
+            let why = "it was too slow, got a real-time signal, or used io_uring, Linux AIO or openat2";
+            self.context.statuses.leave_out(format!(
+                "a step of {PLAYED_RENAMES}, since a node's calls were not all seen ({why})"
+            ));
+        }
+        unflushed.is_some_and(|it| it.concerns(&self.directory.join("data")))
     }
 
     /// If that is not possible, the report says why.
@@ -258,21 +265,20 @@ pub(super) async fn during_stall<P: Protocol, T, E>(
 ) -> Result<Early<T>, E> {
     let disks = Vec::from_iter(disks);
     let stalls = Vec::from_iter(disks.iter().filter_map(|it| it.stall(held)));
-    let is_at_risk =
-        || !matches!(held, Held::Directories | Held::Nothing) || disks.iter().any(Disk::has_unflushed);
+    let needs_trace = matches!(held, Held::Directories | Held::Nothing);
     if stalls.is_empty() {
         return step.await.map(|_| None);
     }
     let mut step = pin!(step);
     let has_waited = async {
-        await_flush(&stalls).await;
+        while !await_flush(&stalls).await && needs_trace {}
         // The first call that fails is slow.
         sleep(if held.has_errors() { EARLY * 3 / 2 } else { EARLY }).await;
     };
     tokio::select! {
         result = &mut step => return match result {
             Err(_) if held.has_errors() => Ok(None),
-            result => Ok(Some((result?, stalls)).filter(|_| is_at_risk())),
+            result => Ok(Some((result?, stalls)).filter(|_| !needs_trace || disks.iter().any(Disk::has_unflushed))),
         },
         () = has_waited => {}
     }

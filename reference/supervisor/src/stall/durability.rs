@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind::NotFound};
+use std::io::ErrorKind::NotFound;
 use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use nix::libc::{self, user_regs_struct as Registers};
 use nix::sys::ptrace;
 use nix::unistd::Pid;
+use rustix::process::{Resource, getrlimit};
 
 use super::changes::{WORKING_DIRECTORY, is_entering, open_flags, path_at};
 use super::tracer::{Losses, position_and_flags};
@@ -43,7 +46,8 @@ const OPAQUE: &[i64] = &[libc::SYS_io_uring_enter, libc::SYS_io_submit, libc::SY
 /// What a call has done once it succeeds.
 enum Call {
     FlushesFile(FileId),
-    FlushesDirectory,
+    /// It flushes a directory, or is a rename that cannot be undone.
+    KeepsRenames,
     FlushesAll,
     /// It opens a file with `O_TRUNC`.
     Empties,
@@ -68,6 +72,10 @@ impl Durability {
     /// Must see each stop before a handler changes the call.
     pub(super) fn stopped(&mut self, thread: Pid) -> nix::Result<()> {
         let (registers, call) = (ptrace::getregs(thread)?, self.calls.remove(&thread));
+        // Another thread's rename may come before or after it.
+        if changes_directory(&registers) {
+            self.unflushed.state().keep_renames();
+        }
         if is_entering(&registers) {
             let entered = self.enter(thread, &registers);
             self.calls.extend(entered.map(|call| (thread, call)));
@@ -84,16 +92,10 @@ impl Durability {
             state.flush_all();
             return None;
         }
-        let flags = open_flags(registers);
-        if OTHER_CHANGES.contains(&number)
-            || flags.is_some_and(|it| it & (libc::O_CREAT | libc::O_TRUNC) != 0)
-        {
-            state.keep_renames();
-        }
         match number {
             libc::SYS_fsync | libc::SYS_fdatasync => {
                 Some(match fs::metadata(open_as(thread, registers.rdi)) {
-                    Ok(file) if file.is_dir() => Call::FlushesDirectory,
+                    Ok(file) if file.is_dir() => Call::KeepsRenames,
                     Ok(file) => Call::FlushesFile(id_of(&file)),
                     Err(_) => Call::FlushesAll,
                 })
@@ -115,13 +117,14 @@ impl Durability {
                 None
             }
             libc::SYS_rename | libc::SYS_renameat | libc::SYS_renameat2 if self.losses == Losses::All => {
-                match rename_of(thread, registers) {
-                    Some(rename) => state.begin_rename(rename),
-                    None => state.keep_renames(),
-                }
+                let Some(rename) = rename_of(thread, registers) else {
+                    state.keep_renames();
+                    return Some(Call::KeepsRenames);
+                };
+                state.begin_rename(rename);
                 Some(Call::Renames)
             }
-            _ => flags.filter(|it| it & libc::O_TRUNC != 0).map(|_| Call::Empties),
+            _ => open_flags(registers).filter(|it| it & libc::O_TRUNC != 0).map(|_| Call::Empties),
         }
     }
 
@@ -131,7 +134,7 @@ impl Durability {
             Call::Renames if result < 0 => state.cancel_rename(thread.as_raw()),
             _ if result < 0 => {}
             Call::FlushesFile(id) => state.flush_file(id),
-            Call::FlushesDirectory => state.keep_renames(),
+            Call::KeepsRenames => state.keep_renames(),
             Call::FlushesAll => state.flush_all(),
             Call::Renames => state.end_rename(thread.as_raw()),
             Call::Resizes(id) => state.keep_writes(id),
@@ -154,8 +157,16 @@ fn open_as(thread: Pid, descriptor: u64) -> String {
     format!("/proc/{thread}/fd/{}", descriptor as i32)
 }
 
-fn open(path: &str) -> io::Result<File> {
-    OpenOptions::new().read(true).write(true).open(path)
+fn changes_directory(registers: &Registers) -> bool {
+    OTHER_CHANGES.contains(&registers.orig_rax.cast_signed())
+        || open_flags(registers).is_some_and(|it| it & (libc::O_CREAT | libc::O_TRUNC) != 0)
+}
+
+/// Leaves the upper half of this process's descriptors to its sockets.
+fn open(path: impl AsRef<Path>) -> Option<File> {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let file = OpenOptions::new().read(true).write(true).open(path).ok()?;
+    u64::try_from(file.as_raw_fd()).is_ok_and(|it| it < limit / 2).then_some(file)
 }
 
 /// The bytes of its file that a thread is about to write. `None` if they may be durable when the call returns.
@@ -200,7 +211,7 @@ fn rename_of(thread: Pid, registers: &Registers) -> Option<Rename> {
     let (from, to) = (from?, to?);
     let file = id_of(&fs::symlink_metadata(&from).ok().filter(fs::Metadata::is_file)?);
     let replaced = match fs::symlink_metadata(&to) {
-        Ok(old) if old.is_file() && id_of(&old) != file => Some(File::open(&to).ok()?),
+        Ok(old) if old.is_file() && id_of(&old) != file => Some(open(&to)?),
         Err(error) if error.kind() == NotFound => None,
         _ => return None,
     };

@@ -64,7 +64,12 @@ pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> 
         let began = Instant::now();
         let goes_on = || began.elapsed() < time && kept.try_recv() == Err(mpsc::TryRecvError::Empty);
         let before = |thread| watch.as_mut().map_or(Ok(()), |watch| watch(thread));
-        trace(&tree, &mut handler, before, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
+        let has_exited =
+            trace(&tree, &mut handler, before, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
+        // Otherwise the threads can still flush, even if a kill is on its way.
+        if !has_exited && let Some(unflushed) = tree.unflushed.get() {
+            unflushed.state().flush_all();
+        }
     })?;
     let stall = Stall { running: Some((keep, thread)), held };
     reported.recv().map_err(io::Error::other)?.map(|()| stall)
@@ -88,12 +93,18 @@ fn attach(tree: &Tree) -> io::Result<()> {
         | Options::PTRACE_O_TRACECLONE
         | Options::PTRACE_O_TRACEFORK
         | Options::PTRACE_O_TRACEVFORK;
+    let seize_any = || {
+        let ids = tree.threads().filter_map(|it| it.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
+        ids.map(|id| ptrace::seize(id, options).and_then(|()| ptrace::interrupt(id))).reduce(Result::or)
+    };
     let mut error = Errno::ESRCH;
     for _ in 0..ATTEMPTS {
-        let ids = tree.threads().filter_map(|it| it.file_name().to_str()?.parse().ok()).map(Pid::from_raw);
-        let results = ids.map(|id| ptrace::seize(id, options).and_then(|()| ptrace::interrupt(id)));
-        match results.reduce(Result::or) {
-            Some(Ok(())) => return Ok(()),
+        match seize_any() {
+            Some(Ok(())) => {
+                // A thread may have started another before it was seized. Seized ones are stopped, so this ends.
+                while seize_any() == Some(Ok(())) {}
+                return Ok(());
+            }
             Some(Err(refusal)) => error = refusal,
             None => {}
         }
@@ -103,13 +114,14 @@ fn attach(tree: &Tree) -> io::Result<()> {
 }
 
 /// An event is only looked at, unless it must not be reported again. So the end of the tracer loses no signal and no exit status.
+/// Returns whether it has ended because the command has.
 fn trace(
     tree: &Tree,
     handler: &mut impl Handler,
     mut before: impl FnMut(Pid) -> nix::Result<()>,
     count: &dyn Fn(),
     goes_on: impl Fn() -> bool,
-) {
+) -> bool {
     // A thread may be killed at any moment.
     let is_fatal = |error| ![Errno::ESRCH, Errno::ECHILD].contains(&error);
     while let Some(which) = if goes_on() { Some(Id::All) } else { handler.awaited().map(Id::Pid) } {
@@ -128,13 +140,15 @@ fn trace(
             Ok(WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..)) if id.as_raw() != tree.leader => {
                 waitid(Id::Pid(id), OWN | Flag::WEXITED).map(drop)
             }
-            // The command has exited or is paused, or nix cannot name a signal.
+            Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(Errno::ECHILD) => return true,
+            // The command is paused, or nix cannot name a signal.
             _ => break,
         };
         if handled.is_err_and(is_fatal) {
             break;
         }
     }
+    false
 }
 
 /// The exit of a process's first thread is not reported before those of the others.

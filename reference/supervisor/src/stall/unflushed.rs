@@ -110,11 +110,11 @@ impl State {
         &mut self,
         id: FileId,
         bytes: &Range<u64>,
-        open: impl FnOnce() -> io::Result<File>,
+        open: impl FnOnce() -> Option<File>,
     ) {
         if !self.files.contains_key(&id)
             && self.files.len() < FILES_MAX
-            && let Ok((size, file)) = open().and_then(|file| Ok((file.metadata()?.len(), file)))
+            && let Some((size, file)) = open().and_then(|file| Some((file.metadata().ok()?.len(), file)))
         {
             self.files.insert(id, Written { file, size, overwritten: Vec::new(), overwritten_bytes: 0 });
         }
@@ -267,8 +267,7 @@ mod tests {
     /// The files `state` and `new` after a power loss, or `-`.
     fn left_by(calls: &str, begin: fn(&Process) -> io::Result<Stall>) -> [String; 2] {
         let (mut process, _stall, folder) = traced(calls, begin);
-        let (unflushed, data) = (process.tree().unflushed().unwrap(), folder.path().join("data"));
-        process.kill().unwrap();
+        let (unflushed, data) = (process.kill_traced().unwrap().unwrap(), folder.path().join("data"));
         let is_concerned = unflushed.concerns(&data);
         let undone =
             [unflushed.undo_writes(&data, |_| true), unflushed.undo_renames(&data)].map(Result::unwrap);
@@ -335,6 +334,15 @@ mod tests {
         assert_eq!(left_by("echo new > new; mv new state", at_none), ["", "-"]);
         // It takes no time, and counts whatever its file system is.
         assert_eq!(left_by("echo new > new; mv new state; sync -f /proc", at_none), ["new", "-"]);
+    }
+
+    #[test]
+    fn tracer_that_ends_just_before_the_kill_undoes_nothing() {
+        let (process, stall, folder) = traced("echo new > state", holding_nothing);
+        let (unflushed, data) = (process.tree().unflushed().unwrap(), folder.path().join("data"));
+        assert!(unflushed.concerns(&data));
+        drop(stall);
+        assert!(!unflushed.concerns(&data));
     }
 
     #[test]

@@ -93,14 +93,14 @@ impl Consumer {
     }
 
     /// A heartbeat that failed may have taken effect, and its retry does not get the new assignment. A full one does.
-    /// This one repeats the group's description, so it changes nothing. The description itself also has the partitions to revoke.
+    /// This one repeats the described subscription and gives no partition up. Only from Kafka 4.3 does the description have those to revoke.
     async fn asking_for_assignment(&self, s: &mut Script, epoch: i32) -> Step<Option<Heartbeat>> {
         let mut members = s.describe_consumers().await?.members.into_iter();
         let own =
             members.find(|it| it.member_id == self.join.member_id && it.member_epoch == epoch && epoch > 0);
         Ok(own.map(|own| Heartbeat {
             rebalance_timeout_ms: self.join.rebalance_timeout_ms,
-            topic_partitions: Some(by_topic(&described(&own.assignment))),
+            topic_partitions: Some(by_topic(&(&described(&own.assignment) | &self.owned))),
             subscribed_topic_names: Some(own.subscribed_topic_names),
             ..self.bare(epoch)
         }))
