@@ -92,12 +92,17 @@ fn with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
     cluster_with_preloaded(functions, launch, &format!("--nodes 1 {flags}"))
 }
 
+fn build_library(source: &str, path: &Path) {
+    let built = fed(Command::new("cc").args("-shared -fPIC -x c - -o".split(' ')).arg(path), source);
+    assert!(built.status.success(), "{}", text(&built));
+}
+
 fn cluster_with_preloaded(functions: &str, launch: &str, flags: &str) -> String {
     let home = scratch("home");
-    let source = &format!("{functions} int fdatasync(int file) {{ return fsync(file); }}");
-    let built =
-        fed(Command::new("cc").args("-shared -fPIC -o lazy.so -x c -".split(' ')).current_dir(&home), source);
-    assert!(built.status.success(), "{}", text(&built));
+    build_library(
+        &format!("{functions} int fdatasync(int file) {{ return fsync(file); }}"),
+        &home.join("lazy.so"),
+    );
     let file = launch.replace("[node]\n", "[node]\nenv.LD_PRELOAD = '{{here}}/lazy.so'\n");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
     let line = format!("conformance --target launch:mine.toml workload --threads 1 {flags}");
@@ -106,6 +111,24 @@ fn cluster_with_preloaded(functions: &str, launch: &str, flags: &str) -> String 
     let output = (0..2).map(|_| run()).find(|it| !it.status.success()).unwrap_or_else(run);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     text(&output)
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_disk_fault_is_not_played_if_the_suite_may_not_trace() {
+    let home = scratch("home");
+    let library = home.join("refusing.so");
+    build_library("#include <errno.h>\n long ptrace() { errno = EPERM; return -1; }", &library);
+    let line =
+        "conformance --target coordination-tcp workload --nodes 1 --workload-time 1s --sequence stalled-disk";
+    let mut suite = command(&Vec::from_iter(line.split(' ')));
+    let output = suite.env("LD_PRELOAD", library).current_dir(&home).output().expect("it runs");
+    assert!(!output.status.success(), "{}", text(&output));
+    contains(
+        &text(&output),
+        &["stalled-disk was not played: the suite cannot trace the nodes: ptrace: EPERM"],
+    );
 }
 
 #[test]

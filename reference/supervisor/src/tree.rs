@@ -22,6 +22,8 @@ pub struct Tree {
     started: u64,
     marker: String,
     pub(crate) unflushed: UnflushedSlot,
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+    pub(crate) can_lose_power: bool,
 }
 
 /// Fields of `/proc/PID/stat`.
@@ -64,7 +66,14 @@ pub(crate) fn has_proc() -> bool {
 impl Tree {
     pub(crate) fn new(leader: i32, marker: String) -> Self {
         let started = Member::read(leader).filter(|_| has_proc()).map_or(u64::MAX, |leader| leader.started);
-        Self { leader, started, marker, unflushed: UnflushedSlot::default() }
+        Self { leader, started, marker, unflushed: UnflushedSlot::default(), can_lose_power: true }
+    }
+
+    /// Without power losses, a [`Stall`](crate::Stall) of these processes does not follow their writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_power_losses(self, can_lose_power: bool) -> Self {
+        Self { can_lose_power, ..self }
     }
 
     /// The processes that are currently running.

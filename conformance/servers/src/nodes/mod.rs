@@ -8,6 +8,7 @@ mod layout;
 mod logs;
 mod spinning;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -21,7 +22,7 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_proxy::Messages;
 use highwater_supervisor::network::Network;
-use highwater_supervisor::{Process, Scratch, Signal, Tree, Unflushed};
+use highwater_supervisor::{Process, Scratch, Signal, Stall, Tree, Unflushed};
 
 use crate::faults::Injection;
 use crate::launch::file::{Injected, Method, PowerLoss};
@@ -84,6 +85,7 @@ pub(crate) struct Nodes {
     pub(crate) allowed_exits: AllowedExits,
     /// For the nodes that were killed while they were traced, until they lose power or start.
     unflushed: BTreeMap<i32, Unflushed>,
+    was_traced: Cell<bool>,
     /// Set once a scenario or a workload uses them.
     spin_watch: Option<SpinWatch>,
     // Fields are dropped in this order: processes before their network and their files.
@@ -148,6 +150,7 @@ impl Nodes {
             exit: None,
             allowed_exits: AllowedExits::default(),
             unflushed: BTreeMap::new(),
+            was_traced: Cell::new(false),
             spin_watch: None,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|_| Cuts::new(network, &layout)).transpose()?,
@@ -222,6 +225,15 @@ impl Nodes {
     /// A node's processes, if it is running.
     pub(crate) fn tree(&self, id: i32) -> Option<&Tree> {
         self.processes.get(&self.server_of(id)).map(Process::tree)
+    }
+
+    /// Traces a node for a moment, unless that has worked before. A refusal is not kept, since a process that is exiting refuses too.
+    pub(crate) fn try_tracing(&self, processes: &Tree) -> io::Result<()> {
+        if !self.was_traced.get() {
+            drop(Stall::begin(processes, Duration::ZERO, |_| false, None)?);
+            self.was_traced.set(true);
+        }
+        Ok(())
     }
 
     /// A node's `{{dir}}`.

@@ -1,20 +1,15 @@
 //! Holds a thread right after a call that has changed a directory or a file's length, or before a rename. This reads the registers of x86-64.
 
-use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::PathBuf;
 
 use nix::libc::{self, user_regs_struct as Registers};
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
+use super::registers::{WORKING_DIRECTORY, is_entering, may_create, path_at};
 use super::tracer::{Handler, Losses, hold, path_of};
 use super::{ChooseChange, FileChange};
-
-/// The directory argument of the calls that have none.
-pub(super) const WORKING_DIRECTORY: u64 = libc::AT_FDCWD as u64;
 
 pub(super) struct Changes {
     /// `None` once a thread is held.
@@ -42,21 +37,6 @@ impl Handler for Changes {
     }
 }
 
-/// The kernel presets this error before it runs a call.
-pub(super) fn is_entering(registers: &Registers) -> bool {
-    registers.rax.cast_signed() == -i64::from(libc::ENOSYS)
-}
-
-/// `None` if the call opens no file.
-pub(super) fn open_flags(registers: &Registers) -> Option<i32> {
-    match registers.orig_rax.cast_signed() {
-        libc::SYS_open => Some(registers.rsi as i32),
-        libc::SYS_openat => Some(registers.rdx as i32),
-        libc::SYS_creat => Some(libc::O_CREAT | libc::O_TRUNC),
-        _ => None,
-    }
-}
-
 /// What the call has done that a thread is leaving, or the rename that it is entering.
 fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)> {
     let &Registers { rax: result, rdi: first, rsi: second, rdx: third, r10: fourth, .. } = registers;
@@ -73,37 +53,23 @@ fn change_of(thread: Pid, registers: &Registers) -> Option<(FileChange, PathBuf)
         libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => (FileChange::Rename, third, fourth),
         libc::SYS_unlink | libc::SYS_rmdir => (FileChange::Remove, WORKING_DIRECTORY, first),
         libc::SYS_unlinkat => (FileChange::Remove, first, second),
-        _ => return opened(thread, open_flags(registers)?, result),
+        _ if may_create(registers) => return created(thread, result),
+        _ => return None,
     };
     Some((change, path_at(thread, directory, name)?))
 }
 
 /// Servers also pass `O_CREAT` for files that they have, so only an empty one counts.
-fn opened(thread: Pid, flags: i32, descriptor: u64) -> Option<(FileChange, PathBuf)> {
-    let may_create = flags & (libc::O_CREAT | libc::O_TRUNC) != 0;
-    let path = may_create.then(|| path_of(thread, descriptor))??;
+fn created(thread: Pid, descriptor: u64) -> Option<(FileChange, PathBuf)> {
+    let path = path_of(thread, descriptor)?;
     fs::metadata(&path)
         .is_ok_and(|file| file.is_file() && file.len() == 0)
         .then_some((FileChange::Create, path))
 }
 
-/// The path at an address in the thread's memory, without symbolic links in its directory.
-pub(super) fn path_at(thread: Pid, directory: u64, address: u64) -> Option<PathBuf> {
-    let mut bytes = [0; libc::PATH_MAX as usize];
-    // It ends short at a page that is not mapped.
-    let length = File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
-    let name = Path::new(OsStr::from_bytes(bytes[..length].split(|byte| *byte == 0).next()?));
-    // The upper half of an `int` is arbitrary.
-    let path = match directory as i32 {
-        _ if name.is_absolute() => name.to_owned(),
-        libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok()?.join(name),
-        descriptor => path_of(thread, descriptor.try_into().ok()?)?.join(name),
-    };
-    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
     use std::process::Command;
     use std::sync::mpsc;
     use std::time::Duration;

@@ -13,8 +13,8 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 use rustix::process::{Resource, getrlimit};
 
-use super::changes::{WORKING_DIRECTORY, is_entering, open_flags, path_at};
-use super::tracer::{Losses, position_and_flags};
+use super::registers::{WORKING_DIRECTORY, WRITES, is_entering, may_create, open_flags, path_at};
+use super::tracer::{Losses, open_as, position_and_flags};
 use super::unflushed::{FileId, Rename, Unflushed, id_of};
 
 /// The code segment of 64-bit programs. Others number their calls differently.
@@ -36,9 +36,6 @@ const OTHER_CHANGES: &[i64] = &[
     libc::SYS_unlinkat,
     libc::SYS_rmdir,
 ];
-
-const WRITES: &[i64] =
-    &[libc::SYS_write, libc::SYS_pwrite64, libc::SYS_writev, libc::SYS_pwritev, libc::SYS_pwritev2];
 
 /// These may flush or change files in ways that the registers do not show.
 const OPAQUE: &[i64] = &[libc::SYS_io_uring_enter, libc::SYS_io_submit, libc::SYS_openat2];
@@ -73,7 +70,7 @@ impl Durability {
     pub(super) fn stopped(&mut self, thread: Pid) -> nix::Result<()> {
         let (registers, call) = (ptrace::getregs(thread)?, self.calls.remove(&thread));
         // Another thread's rename may come before or after it.
-        if changes_directory(&registers) {
+        if OTHER_CHANGES.contains(&registers.orig_rax.cast_signed()) || may_create(&registers) {
             self.unflushed.state().keep_renames();
         }
         if is_entering(&registers) {
@@ -150,16 +147,6 @@ impl Drop for Durability {
     fn drop(&mut self) {
         self.unflushed.state().is_over = true;
     }
-}
-
-/// Leads to the file itself, even if that has lost its name.
-fn open_as(thread: Pid, descriptor: u64) -> String {
-    format!("/proc/{thread}/fd/{}", descriptor as i32)
-}
-
-fn changes_directory(registers: &Registers) -> bool {
-    OTHER_CHANGES.contains(&registers.orig_rax.cast_signed())
-        || open_flags(registers).is_some_and(|it| it & (libc::O_CREAT | libc::O_TRUNC) != 0)
 }
 
 /// Leaves the upper half of this process's descriptors to its sockets.

@@ -8,7 +8,7 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::DiskError;
-use super::changes::is_entering;
+use super::registers::{WRITES, is_entering};
 use super::tracer::{Handler, hold, path_of, position_and_flags};
 
 /// A disk runs out of space at the end of a sector, so a file's header is written whole or not at all.
@@ -17,14 +17,6 @@ const SECTOR: u64 = 512;
 /// A disk takes time to give up, and the other threads go on meanwhile.
 const FIRST_CALL: Duration = Duration::from_millis(80);
 
-const WRITES: &[i64] = &[
-    libc::SYS_write,
-    libc::SYS_pwrite64,
-    libc::SYS_writev,
-    libc::SYS_pwritev,
-    libc::SYS_pwritev2,
-    libc::SYS_fallocate,
-];
 const FLUSHES: &[i64] = &[libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs];
 
 /// With this number the kernel runs no call, and leaves the result as it is.
@@ -32,7 +24,7 @@ const NO_CALL: u64 = u64::MAX;
 
 pub(super) struct Errors {
     chosen: Box<dyn FnMut(&Path) -> bool + Send>,
-    calls: &'static [i64],
+    calls: Vec<i64>,
     code: i32,
     is_first: bool,
     /// The thread in the first call, and when that goes on.
@@ -44,8 +36,8 @@ pub(super) struct Errors {
 impl Errors {
     pub(super) fn new(chosen: Box<dyn FnMut(&Path) -> bool + Send>, error: DiskError) -> Self {
         let (calls, code) = match error {
-            DiskError::Full => (WRITES, libc::ENOSPC),
-            DiskError::FailedFlush => (FLUSHES, libc::EIO),
+            DiskError::Full => ([WRITES, &[libc::SYS_fallocate]].concat(), libc::ENOSPC),
+            DiskError::FailedFlush => (FLUSHES.to_vec(), libc::EIO),
         };
         Self { chosen, calls, code, is_first: true, delayed: None, shortened: None }
     }

@@ -13,6 +13,8 @@ mod durability;
 mod errors;
 #[cfg(target_os = "linux")]
 mod flushes;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod registers;
 #[cfg(target_os = "linux")]
 mod tracer;
 #[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), allow(dead_code))]

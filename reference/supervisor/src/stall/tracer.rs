@@ -58,7 +58,8 @@ pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> 
     let held = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&held);
     let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
-        let mut watch = H::LOSSES.and_then(|losses| watch_flushes(&tree, losses));
+        let mut watch =
+            H::LOSSES.filter(|_| tree.can_lose_power).and_then(|losses| watch_flushes(&tree, losses));
         // The caller waits for this. After an error there is nothing to trace.
         _ = report.send(attach(&tree));
         let began = Instant::now();
@@ -168,9 +169,13 @@ pub(super) fn call_of(thread: Pid) -> Option<(nix::libc::c_long, u64)> {
     Some((words.next()?.parse().ok()?, u64::from_str_radix(words.next()?, 16).ok()?))
 }
 
-/// What a thread has open under this descriptor.
+/// Leads to what a thread has open under this descriptor, even if that has lost its name. The upper half of an `int` is arbitrary.
+pub(super) fn open_as(thread: Pid, descriptor: u64) -> String {
+    format!("/proc/{thread}/fd/{}", descriptor as i32)
+}
+
 pub(super) fn path_of(thread: Pid, descriptor: u64) -> Option<PathBuf> {
-    fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()
+    fs::read_link(open_as(thread, descriptor)).ok()
 }
 
 /// Those of an open file.

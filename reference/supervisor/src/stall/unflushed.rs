@@ -321,6 +321,21 @@ mod tests {
     }
 
     #[test]
+    fn vectored_writes_are_undone() {
+        let folder = tempfile::tempdir().unwrap();
+        let (source, program) = (folder.path().join("writer.c"), folder.path().join("writer"));
+        for call in ["lseek(0, 1, SEEK_SET); writev(0, parts, 2)", "pwritev(0, parts, 2, 1)"] {
+            let main = format!("int main() {{ struct iovec parts[] = {{\"x\", 1, \"yz!\", 3}}; {call}; }}");
+            fs::write(&source, format!("#include <sys/uio.h>\n#include <unistd.h>\n{main}")).unwrap();
+            assert!(
+                Command::new("cc").arg("-w").arg(&source).arg("-o").arg(&program).status().unwrap().success()
+            );
+            let calls = format!("'{}' <> state; [ $(cat state) = oxyz! ]", program.display());
+            assert_eq!(left_by(&calls, holding_nothing), ["old", "-"], "{call}");
+        }
+    }
+
+    #[test]
     fn flush_that_fails_does_not_count() {
         let failing = |process: &Process| {
             Stall::failing(process.tree(), LONG, Box::new(|_| true), crate::DiskError::FailedFlush)
@@ -351,6 +366,14 @@ mod tests {
         drop(stall);
         assert!(process.tree().unflushed().is_none());
         let (process, _stall, _folder) = traced(":", |process| Stall::delaying(process.tree(), LONG, 1));
+        assert!(process.tree().unflushed().is_none());
+    }
+
+    #[test]
+    fn nothing_is_followed_without_power_losses() {
+        let (process, _stall, _folder) = traced("echo new > state", |process| {
+            Stall::begin(&process.tree().clone().with_power_losses(false), LONG, |_| false, None)
+        });
         assert!(process.tree().unflushed().is_none());
     }
 }

@@ -25,13 +25,17 @@ impl<T: Protocol> Nemesis<'_, T> {
         }
     }
 
-    fn disk_for(&self, fault: Injected, node: Node) -> Option<Disk<T>> {
-        let nodes = self.surviving(fault)?;
-        Some(Disk {
+    /// `lack` names the process that the fault needs.
+    fn disk_for(&self, fault: Injected, node: Node, lack: &str) -> Result<Disk<T>, Reason> {
+        let found = self.surviving(fault).and_then(|nodes| Some((nodes, nodes.tree(node)?)));
+        let (nodes, processes) = found.ok_or_else(|| Reason::needs(lack))?;
+        nodes.try_tracing(processes).map_err(|error| format!("the suite cannot trace the nodes: {error}"))?;
+        let can_lose_power = self.can(Capability::LostTails);
+        Ok(Disk {
             node,
-            processes: nodes.tree(node)?.clone(),
+            processes: processes.clone().with_power_losses(can_lose_power),
             directory: nodes.directory(node).to_owned(),
-            can_lose_power: self.can(Capability::LostTails),
+            can_lose_power,
             allowed_exits: nodes.allowed_exits.clone(),
             context: self.context.clone(),
         })
@@ -39,7 +43,7 @@ impl<T: Protocol> Nemesis<'_, T> {
 
     /// One that may stall.
     pub(in crate::workload) fn disk(&self, node: Node) -> Result<Disk<T>, Reason> {
-        self.disk_for(Injected::Pause, node).ok_or_else(|| Reason::needs("a real process that can be paused"))
+        self.disk_for(Injected::Pause, node, "a real process that can be paused")
     }
 
     /// Whether a power loss undoes the renames that a stall has seen.
@@ -55,8 +59,7 @@ impl<T: Protocol> Nemesis<'_, T> {
 
     /// One that may return errors.
     pub(in crate::workload) fn failing_disk(&self, node: Node) -> Result<Disk<T>, Reason> {
-        self.disk_for(Injected::DiskError, node)
-            .ok_or_else(|| Reason::needs("a real process with the fault \"disk-error\""))
+        self.disk_for(Injected::DiskError, node, "a real process with the fault \"disk-error\"")
     }
 
     /// Whether errors may end before the node is killed.
