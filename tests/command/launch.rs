@@ -49,7 +49,7 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("its address").port();
     let fixed = format!("command = 'sleep 600'\nfixed_ports = {{ client = {port} }}");
-    let cases: [(&str, &[&str]); 9] = [
+    let cases: [(&str, &[&str]); 10] = [
         ("command = './brokre'", &["(exit status: 127)", "| /bin/sh", "not found", "Check node.command in"]),
         ("command = ['./brokre']", &["n1 cannot run ./brokre in", "No such file", "Check node.command"]),
         (
@@ -57,6 +57,10 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
             &["n1 exited unexpectedly (exit status: 3)", "| no such flag"],
         ),
         ("command = 'echo Address already in use; exit 1'", &["A port is in use", "{{port.NAME}}"]),
+        (
+            "command = 'echo ERROR address in use; seq 999; exit 1'",
+            &["| ERROR address", "| 999", "A port is in use"],
+        ),
         ("command = 'true'", &["must keep running"]),
         (
             "command = 'true'\nsetup = 'echo no disk; false'",

@@ -12,6 +12,7 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Unflushed, tail};
 
+use super::excerpt::excerpt;
 use super::layout::label;
 use crate::Launch;
 use crate::launch::file::{PowerLoss, Ready, Script};
@@ -28,14 +29,13 @@ const SEARCHED_MAX: u64 = 4 << 20;
 /// Output beyond this size is dropped, so that a noisy node does not fill the disk.
 const OUTPUT_MAX: u64 = 256 << 20;
 
-/// The number of lines to show from the end of a log.
-const LINES_MAX: usize = 20;
-
 pub(super) struct Instance<'a> {
     pub(super) launch: &'a Launch,
     pub(super) layout: &'a Layout,
     pub(super) who: ProcessRef,
     pub(super) logs: &'a Path,
+    /// The lengths of its logs when it was last started.
+    pub(super) log_starts: &'a [u64],
     pub(super) network: Option<&'a Network>,
 }
 
@@ -273,15 +273,14 @@ impl Instance<'_> {
     }
 
     fn last_lines(&self) -> String {
-        let of = |log: &PathBuf| match tail(log) {
-            Ok(text) => text,
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            Err(error) => format!("{} cannot be read: {error}", log.display()),
-        };
         let mut shown = String::new();
-        for text in self.all_logs().iter().map(of) {
-            let lines = text.lines().skip(text.lines().count().saturating_sub(LINES_MAX));
-            shown.extend(lines.map(|line| format!("\n  | {line}")));
+        for (number, log) in self.all_logs().iter().enumerate() {
+            let lines = match excerpt(log, self.log_starts.get(number).copied().unwrap_or(0)) {
+                Ok(lines) => lines,
+                Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+                Err(error) => vec![format!("{} cannot be read: {error}", log.display())],
+            };
+            shown.extend(lines.iter().map(|line| format!("\n  | {line}")));
         }
         shown
     }

@@ -1,6 +1,7 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
 mod cuts;
+mod excerpt;
 mod exit;
 mod footprint;
 mod instance;
@@ -71,6 +72,8 @@ pub(crate) struct Nodes {
     launch: Arc<Launch>,
     layout: Layout,
     logs: PathBuf,
+    /// See [`Instance::log_starts`].
+    log_starts: BTreeMap<ProcessRef, Vec<u64>>,
     paused: BTreeSet<i32>,
     /// The deadline for the most recently started nodes to become ready.
     pub(crate) deadline: Instant,
@@ -142,6 +145,7 @@ impl Nodes {
                     .map_err(|error| io::Error::other(format!("{LOGS}={}: {error}", path.display())))?,
                 None => scratch.path().to_owned(),
             },
+            log_starts: BTreeMap::new(),
             paused: BTreeSet::new(),
             deadline: Instant::now(),
             audited: Some(Instant::now()),
@@ -188,7 +192,8 @@ impl Nodes {
 
     fn instance(&self, who: ProcessRef) -> Instance<'_> {
         let network = self.cuts.as_ref().and_then(|cuts| cuts.network.as_ref());
-        Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, network }
+        let log_starts = self.log_starts.get(&who).map_or(&[][..], Vec::as_slice);
+        Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, log_starts, network }
     }
 
     /// Called when a scenario or a workload begins on them.
@@ -352,6 +357,9 @@ impl Nodes {
         if self.processes.contains_key(&who) {
             return Err(self.instance(who).broken("runs already"));
         }
+        let lengths =
+            self.instance(who).all_logs().into_iter().map(|log| fs::metadata(log).map_or(0, |it| it.len()));
+        self.log_starts.insert(who, lengths.collect());
         let process = self.instance(who).start()?;
         if let (Some(cuts), ProcessRef::Node(id)) = (&self.cuts, who) {
             cuts.owners.set(id, Some(process.tree().clone()));
