@@ -24,8 +24,8 @@ const SETTLING: Duration = Duration::from_millis(500);
 /// No timeout of a server is this short.
 const PROMPT: Duration = Duration::from_millis(500);
 
-/// A script that has retried a step within this time is still polling.
-const POLLING: Duration = Duration::from_secs(2);
+/// A script that has retried a step within this time is still polling. One that waits for the cleaner pauses for up to 6 s.
+const POLLING: Duration = Duration::from_secs(10);
 
 /// How the wait for a response ends, in [`Attempt::note_wait`].
 const NO_RESPONSE: &str = ": no response";
