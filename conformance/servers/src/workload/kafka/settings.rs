@@ -12,6 +12,7 @@ pub(super) const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 pub(super) const TRANSACTION_REPLICAS: &str = "transaction.state.log.replication.factor";
 pub(super) const CONSUMER_SESSION: &str = "group.consumer.session.timeout.ms";
 pub(super) const SESSION_SLOTS: &str = "max.incremental.fetch.session.cache.slots";
+pub(super) const CLEANER_BACKOFF: (&str, &str) = ("log.cleaner.backoff.ms", "500");
 pub(super) const GROUP_SIZE: &str = "group.consumer.max.size";
 pub(super) const CLASSIC_GROUP_SIZE: &str = "group.max.size";
 pub(super) const UNCLEAN_INTERVAL: &str = "unclean.leader.election.interval.ms";
@@ -61,7 +62,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         (SESSION_SLOTS, one_of(&[1, 1000, 1000, 1000])),
         // No pass is slowed down much, unless its bytes are miscounted.
         ("log.cleaner.io.max.bytes.per.second", "500000000".to_owned()),
-        ("log.cleaner.backoff.ms", "500".to_owned()),
+        (CLEANER_BACKOFF.0, CLEANER_BACKOFF.1.to_owned()),
         ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
         (ROLL, one_of(&[4000, 10_000])),
         ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),

@@ -8,6 +8,7 @@ use highwater_wire::{ApiKey, ErrorCode};
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 
+use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
 use super::connections::interrupted;
 use super::consumer_groups::Consumer;
 use super::frames::{frame, receive, send};
@@ -19,7 +20,7 @@ use crate::client::now;
 use crate::features::api_versions;
 use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::consumer_members::LEAVE;
-use crate::workload::kafka::settings::{AUTO_CREATION, SESSION_SLOTS};
+use crate::workload::kafka::settings::{AUTO_CREATION, CLEANER_BACKOFF, SESSION_SLOTS};
 use crate::workload::scripts::{End, Step, eventually, same, sleep_ms};
 
 type Setting = (&'static str, &'static str);
@@ -55,6 +56,24 @@ pub(in crate::workload::kafka) fn other_settings(nodes: usize) -> Vec<Setting> {
 
 fn number((_, value): Setting) -> i32 {
     value.parse().expect("a number")
+}
+
+impl Script {
+    /// Sets the brokers' default while they run, or deletes it, and waits until the first broker has applied it (KIP-226).
+    async fn change_setting(&mut self, (key, own): Setting, value: Option<&str>) -> Step {
+        self.set_on_brokers(None, key, value).await?;
+        eventually!(self, key, self.broker_value(key).await?, Some(value.unwrap_or(own).to_owned()));
+        sleep_ms(INTERVAL_MS).await;
+        Ok(())
+    }
+
+    /// Like [`Self::needs_value`], for a setting that an earlier attempt may have left with the `changed` value.
+    async fn needs_unchanged(&mut self, setting: Setting, changed: &str) -> Step {
+        if self.broker_value(setting.0).await?.as_deref() == Some(changed) {
+            self.change_setting(setting, None).await?;
+        }
+        self.needs_value(setting).await
+    }
 }
 
 /// An empty group waits for more members, and once more if one comes. A group with members does not (KIP-134).
@@ -133,8 +152,8 @@ pub(super) async fn longest_transaction(s: &mut Script) -> Step {
 }
 
 pub(super) async fn disabled_verification(s: &mut Script) -> Step {
-    s.needs_value(NO_VERIFICATION).await?;
-    s.create_partitions(1).await?;
+    s.needs_unchanged(NO_VERIFICATION, "true").await?;
+    s.create_on(&s.broker_ids()[..1]).await?;
     let mut producer = Producer::new(s, false, LONG_MS).await?;
     producer.produce(s, "a partition that is not in the transaction", "early", ErrorCode::NONE).await?;
     same("the keys before the commit", s.keys(true).await?.as_str(), "")?;
@@ -147,11 +166,18 @@ pub(super) async fn disabled_verification(s: &mut Script) -> Step {
     producer.write(s, "added").await?;
     producer.end(s, true).await?;
     s.await_stable().await?;
-    same("the keys after a commit in version 2", s.keys(true).await?.as_str(), "early added")
+    same("the keys after a commit in version 2", s.keys(true).await?.as_str(), "early added")?;
+
+    s.change_setting(NO_VERIFICATION, Some("true")).await?;
+    let producer = Producer::new(s, false, LONG_MS).await?;
+    producer
+        .produce(s, "a write after verification was enabled", "late", ErrorCode::TRANSACTION_ABORTABLE)
+        .await?;
+    s.change_setting(NO_VERIFICATION, None).await
 }
 
 pub(super) async fn early_producer_expiry(s: &mut Script) -> Step {
-    s.needs_value(PRODUCER_EXPIRY).await?;
+    s.needs_unchanged(PRODUCER_EXPIRY, HOUR).await?;
     s.create_partitions(1).await?;
     let (young, old) = (s.producer_id().await?, s.producer_id().await?);
     let limit = now() - i64::from(number(PRODUCER_EXPIRY));
@@ -160,7 +186,29 @@ pub(super) async fn early_producer_expiry(s: &mut Script) -> Step {
             .await?;
     }
     eventually!(s, "whether an expired producer is known", s.producer_state(old).await?.is_some(), false);
-    same("whether a younger producer is known", s.producer_state(young).await?.is_some(), true)
+    same("whether a younger producer is known", s.producer_state(young).await?.is_some(), true)?;
+
+    s.change_setting(PRODUCER_EXPIRY, Some(HOUR)).await?;
+    eventually!(
+        s,
+        "whether it is known under a lower limit",
+        s.producer_state(young).await?.is_some(),
+        false
+    );
+    s.change_setting(PRODUCER_EXPIRY, None).await
+}
+
+/// A cleaner that has begun a long pause does not wait for its end once the pauses are short again.
+pub(super) async fn lowered_cleaner_backoff(s: &mut Script) -> Step {
+    s.needs_unchanged(CLEANER_BACKOFF, HOUR).await?;
+    let first = Vec::from_iter(s.client.node_of(s.broker_ids()[0]));
+    s.create_segmented_on(Some(&first), &COMPACT).await?;
+    s.change_setting(CLEANER_BACKOFF, Some(HOUR)).await?;
+    s.change_setting(CLEANER_BACKOFF, None).await?;
+    for offset in 0..2 {
+        s.append(s.produce_one("a"), offset).await?;
+    }
+    s.await_compaction("a", "a").await
 }
 
 /// Clients know TOPIC_DELETION_DISABLED from version 3.

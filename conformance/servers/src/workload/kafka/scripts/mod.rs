@@ -316,7 +316,7 @@ pub(super) const LAST_SCRIPTS: Table<Script> = table! {
 /// These run while [`super::other_settings`] has changed the cluster.
 pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
     RECORDS => broker_settings::{idle_connections, unfinished_requests, session_slots};
-    CLEANUP => broker_settings::{early_producer_expiry};
+    CLEANUP => broker_settings::{early_producer_expiry, lowered_cleaner_backoff};
     TOPICS => broker_settings::{disabled_deletion, disabled_creation};
     TOPICS => admin_results::{cluster_election};
     REPLICAS => broker_settings::{leader_rebalance};
