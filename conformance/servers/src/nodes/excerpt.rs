@@ -1,13 +1,14 @@
 //! The lines of a server's log that a failure shows. A stack trace or a shutdown often follows the cause, and fills the last lines.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::path::Path;
 
-use highwater_supervisor::tail;
+use super::logs::read_at;
 
-/// The number of lines to show from the end of a log.
+/// Limits on the lines that are shown from the end of a log.
 const LINES_MAX: usize = 20;
+const LAST_BYTES_MAX: usize = 3000;
 
 /// Limits on the errors that are shown from further up.
 const ERRORS_MAX: usize = 4;
@@ -16,33 +17,45 @@ const SEARCHED_MAX: u64 = 1 << 20;
 
 /// The last lines, after the last errors above them. Those count from the position `start`, where the current process began to write.
 pub(super) fn excerpt(log: &Path, start: u64) -> io::Result<Vec<String>> {
-    let (tail, current) = (tail(log)?, read_from(log, start)?);
-    let last = Vec::from_iter(tail.lines().skip(tail.lines().count().saturating_sub(LINES_MAX)));
-    let mut above = Vec::from_iter(current.trim_end().lines());
-    above.truncate(above.len().saturating_sub(last.len()));
-    // Rust gives a panic's message on the next line.
-    let continues_error = |at: usize| at > 0 && above[at - 1].ends_with(':') && tells_of_error(above[at - 1]);
-    let errors =
-        Vec::from_iter((0..above.len()).filter(|at| tells_of_error(above[*at]) || continues_error(*at)));
-    let mut shown = Vec::new();
-    for (number, &at) in errors.iter().enumerate().skip(errors.len().saturating_sub(ERRORS_MAX)) {
-        shown.push(above[at].chars().filter(|it| !it.is_control()).take(ERROR_CHARS_MAX).collect());
-        if errors.get(number + 1).copied().unwrap_or(above.len()) > at + 1 {
-            shown.push("…".to_owned());
-        }
-    }
-    shown.extend(last.into_iter().map(str::to_owned));
+    let file = File::open(log)?;
+    let length = file.metadata()?.len();
+    let from = length.saturating_sub(SEARCHED_MAX);
+    let bytes = read_at(&file, from, SEARCHED_MAX)?;
+    let bytes = bytes.trim_ascii_end();
+    let (above, last) = bytes.split_at(start_of_last_lines(bytes));
+    // A log that is shorter than `start` has been begun anew.
+    let skipped = if start > length { 0 } else { start.saturating_sub(from) as usize };
+    let mut shown = last_errors(&String::from_utf8_lossy(above.get(skipped..).unwrap_or_default()));
+    shown.extend(String::from_utf8_lossy(last).lines().map(|line| printable(line).collect()));
     Ok(shown)
 }
 
-/// A log that is shorter than `start` has been begun anew.
-fn read_from(log: &Path, start: u64) -> io::Result<String> {
-    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
-    let length = file.metadata()?.len();
-    let start = if start > length { 0 } else { start };
-    file.seek(SeekFrom::Start(start.max(length.saturating_sub(SEARCHED_MAX))))?;
-    file.take(SEARCHED_MAX).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+/// Only a last line that exceeds the limit by itself loses its beginning.
+fn start_of_last_lines(bytes: &[u8]) -> usize {
+    let first = bytes.len().saturating_sub(LAST_BYTES_MAX);
+    let starts = (first..bytes.len()).rev().filter(|&at| at == 0 || bytes[at - 1] == b'\n');
+    starts.take(LINES_MAX).last().unwrap_or(first)
+}
+
+/// An ellipsis stands for the lines that follow each.
+fn last_errors(text: &str) -> Vec<String> {
+    let lines = Vec::from_iter(text.lines());
+    // Rust gives a panic's message on the next line.
+    let continues_error = |at: usize| at > 0 && lines[at - 1].ends_with(':') && tells_of_error(lines[at - 1]);
+    let errors =
+        Vec::from_iter((0..lines.len()).filter(|at| tells_of_error(lines[*at]) || continues_error(*at)));
+    let mut shown = Vec::new();
+    for (number, &at) in errors.iter().enumerate().skip(errors.len().saturating_sub(ERRORS_MAX)) {
+        shown.push(printable(lines[at]).take(ERROR_CHARS_MAX).collect());
+        if errors.get(number + 1).copied().unwrap_or(lines.len()) > at + 1 {
+            shown.push("…".to_owned());
+        }
+    }
+    shown
+}
+
+fn printable(line: &str) -> impl Iterator<Item = char> {
+    line.chars().filter(|it| !it.is_control() || *it == '\t')
 }
 
 /// By the usual log levels, and by how Java, Go, Rust and C report a crash.
@@ -58,9 +71,11 @@ fn tells_of_error(line: &str) -> bool {
     ];
     const STARTS: [&str; 6] =
         ["Caused by: ", "Exception in thread", "panic: ", "fatal error: ", "error: ", "terminate called"];
-    // A level stands alone, unlike the end of KAFKA_STORAGE_ERROR.
+    // A level stands alone, unlike the end of KAFKA_STORAGE_ERROR. A colour's code may come right before it, and ends in `m`.
+    let is_in_name = |it: char| it == '_' || it.is_ascii_uppercase();
     let is_alone = |(at, word): (usize, &str)| {
-        !line[..at].ends_with('_') && !line[at + word.len()..].starts_with(['_', 'S'])
+        let is_joined = line[..at].ends_with(is_in_name) || line[at + word.len()..].starts_with(is_in_name);
+        !is_joined || !word.chars().all(is_in_name)
     };
     let class = line.split(':').next().unwrap_or_default();
     WORDS.iter().any(|word| line.match_indices(word).any(is_alone))
@@ -97,7 +112,9 @@ mod tests {
                 "thread 'a' panicked at b.rs:1:1:\nno row\n   0: c\n",
                 "thread 'a' panicked at b.rs:1:1:|no row|…",
             ),
+            ("\x1b[31mERROR\x1b[0m no\n", "[31mERROR[0m no|…"),
             ("INFO got KAFKA_STORAGE_ERROR\nINFO ERRORS=0\nWARN retrying an IOException\n", ""),
+            ("INFO state ERRORED\nINFO rcode NOERROR\nINFO NONFATAL\n", ""),
         ] {
             for noise in [LINES_MAX + 1, 5000] {
                 assert_eq!(shown("", lines, noise), expected);
@@ -111,8 +128,29 @@ mod tests {
     }
 
     #[test]
+    fn long_lines_leave_room_for_fewer() {
+        let long = "x".repeat(LAST_BYTES_MAX - 5);
+        assert_eq!(shown("", &format!("ERROR one\nINFO two\n{long}\n\n"), 0), format!("ERROR one|…|{long}"));
+        assert_eq!(
+            shown("", &format!("ERROR one\n{long}{long}12345\n"), 0),
+            format!("ERROR one|…|{long}12345")
+        );
+        assert_eq!(shown("", "", 0), "");
+    }
+
+    #[test]
+    fn log_that_was_begun_anew_counts_from_its_beginning() {
+        let folder = Scratch::new("hw-excerpt-").unwrap();
+        let log = folder.path().join("n1.log");
+        std::fs::write(&log, format!("ERROR now\n{}", "INFO closing\n".repeat(LINES_MAX))).unwrap();
+        assert_eq!(excerpt(&log, 5000).unwrap()[0], "ERROR now");
+    }
+
+    #[test]
     fn only_the_last_errors_of_the_current_process_are_shown() {
         assert_eq!(shown("ERROR Address already in use\n", "INFO starting\n", LINES_MAX), "");
+        let earlier = "ERROR earlier\n".repeat(SEARCHED_MAX as usize / 10);
+        assert_eq!(shown(&earlier, "ERROR now\n", LINES_MAX), "ERROR now");
         let errors = String::from_iter((1..=6).map(|number| format!("ERROR {number}\n")));
         assert_eq!(shown("", &errors, LINES_MAX), "ERROR 3|ERROR 4|ERROR 5|ERROR 6");
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -14,6 +14,7 @@ use highwater_supervisor::{Process, Unflushed, tail};
 
 use super::excerpt::excerpt;
 use super::layout::label;
+use super::logs::read_at;
 use crate::Launch;
 use crate::launch::file::{PowerLoss, Ready, Script};
 use crate::launch::scope::{Layout, ProcessRef, Scope};
@@ -313,16 +314,14 @@ fn wrapped(launcher: &[String], command: &Command, directory: &Path) -> Command 
 
 /// Whether a log contains `text` at or after `from`. Advances `from`.
 fn search(log: &Path, from: &mut u64, text: &str) -> io::Result<bool> {
-    let mut file = match File::open(log) {
+    let file = match File::open(log) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
     if *from > file.metadata()?.len() {
         *from = 0;
     }
-    file.seek(SeekFrom::Start(*from))?;
-    let mut bytes = Vec::new();
-    file.take(SEARCHED_MAX).read_to_end(&mut bytes)?;
+    let bytes = read_at(&file, *from, SEARCHED_MAX)?;
     // The text may be half written.
     *from += bytes.len().saturating_sub(text.len()) as u64;
     Ok(String::from_utf8_lossy(&bytes).contains(text))

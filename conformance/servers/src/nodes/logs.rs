@@ -35,10 +35,18 @@ impl Logs {
     pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {
         fs::create_dir_all(folder)?;
         for (name, file) in &self.0 {
-            let mut file = file.as_ref().map_err(|error| io::Error::other(format!("{name}: {error}")))?;
-            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(SAVED_BYTES_MAX)))?;
-            io::copy(&mut file.take(SAVED_BYTES_MAX), &mut File::create(folder.join(name))?)?;
+            let file = file.as_ref().map_err(|error| io::Error::other(format!("{name}: {error}")))?;
+            let from = file.metadata()?.len().saturating_sub(SAVED_BYTES_MAX);
+            fs::write(folder.join(name), read_at(file, from, SAVED_BYTES_MAX)?)?;
         }
         Ok(())
     }
+}
+
+/// Its process may still write, so a log is read only up to a limit.
+pub(super) fn read_at(mut log: &File, from: u64, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    log.seek(SeekFrom::Start(from))?;
+    log.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
