@@ -22,8 +22,7 @@ pub struct Tree {
     started: u64,
     marker: String,
     pub(crate) unflushed: UnflushedSlot,
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-    pub(crate) can_lose_power: bool,
+    can_lose_power: bool,
 }
 
 /// Fields of `/proc/PID/stat`.
@@ -74,6 +73,12 @@ impl Tree {
     #[must_use]
     pub fn with_power_losses(self, can_lose_power: bool) -> Self {
         Self { can_lose_power, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_lose_power(&self) -> bool {
+        self.can_lose_power
     }
 
     /// The processes that are currently running.

@@ -91,7 +91,6 @@ pub(super) struct Disk<P> {
     pub(super) processes: Tree,
     /// Its `{{dir}}`.
     pub(super) directory: PathBuf,
-    pub(super) can_lose_power: bool,
     pub(super) allowed_exits: AllowedExits,
     pub(super) context: Context<P>,
 }
@@ -102,7 +101,7 @@ pub(super) type RecordedStall = ScopeGuard<Stall, Box<dyn FnOnce(Stall)>>;
 impl<P: Protocol> Disk<P> {
     /// Only for a node that has nothing to log. See [`power_loss::free_preallocated`].
     pub(super) fn free_preallocated(&self) {
-        if self.can_lose_power
+        if self.processes.can_lose_power()
             && let Err(error) = power_loss::free_preallocated(&self.directory.join("data"))
         {
             self.context.statuses.leave_out(format!("power losses in preallocated space ({error})"));

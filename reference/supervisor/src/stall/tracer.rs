@@ -59,7 +59,7 @@ pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> 
     let count = Arc::clone(&held);
     let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
         let mut watch =
-            H::LOSSES.filter(|_| tree.can_lose_power).and_then(|losses| watch_flushes(&tree, losses));
+            H::LOSSES.filter(|_| tree.can_lose_power()).and_then(|losses| watch_flushes(&tree, losses));
         // The caller waits for this. After an error there is nothing to trace.
         _ = report.send(attach(&tree));
         let began = Instant::now();

@@ -30,12 +30,10 @@ impl<T: Protocol> Nemesis<'_, T> {
         let found = self.surviving(fault).and_then(|nodes| Some((nodes, nodes.tree(node)?)));
         let (nodes, processes) = found.ok_or_else(|| Reason::needs(lack))?;
         nodes.try_tracing(processes).map_err(|error| format!("the suite cannot trace the nodes: {error}"))?;
-        let can_lose_power = self.can(Capability::LostTails);
         Ok(Disk {
             node,
-            processes: processes.clone().with_power_losses(can_lose_power),
+            processes: processes.clone().with_power_losses(self.can(Capability::LostTails)),
             directory: nodes.directory(node).to_owned(),
-            can_lose_power,
             allowed_exits: nodes.allowed_exits.clone(),
             context: self.context.clone(),
         })
