@@ -120,15 +120,14 @@ fn slow_disk_fault_is_not_played_if_the_suite_may_not_trace() {
     let home = scratch("home");
     let library = home.join("refusing.so");
     build_library("#include <errno.h>\n long ptrace() { errno = EPERM; return -1; }", &library);
-    let line =
-        "conformance --target coordination-tcp workload --nodes 1 --workload-time 1s --sequence stalled-disk";
+    let line = "conformance --target coordination-tcp workload --nodes 3 --threads 1 --workload-time 1s --sequence stalled-disk";
     let mut suite = command(&Vec::from_iter(line.split(' ')));
     let output = suite.env("LD_PRELOAD", library).current_dir(&home).output().expect("it runs");
     assert!(!output.status.success(), "{}", text(&output));
-    contains(
-        &text(&output),
-        &["stalled-disk was not played: the suite cannot trace the nodes: ptrace: EPERM"],
-    );
+    let (printed, reason) = (text(&output), "the suite cannot trace the nodes: ptrace: EPERM");
+    contains(&printed, &[&format!("stalled-disk was not played: {reason}")]);
+    let mut left_out = printed.lines().filter(|line| line.contains("left out: ") && line.contains(reason));
+    assert!(left_out.any(|line| line.contains("played-")), "{printed}");
 }
 
 #[test]
