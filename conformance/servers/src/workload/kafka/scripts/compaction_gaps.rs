@@ -1,14 +1,16 @@
 //! Scripts about consumers and followers whose next offset the cleaner has removed.
 
 use highwater_conformance_history::kafka::EARLIEST;
+use highwater_core::batch::BatchBuilder;
 
 use super::cleaner_passes::header_at;
-use super::cleanup::{COMPACT, HOUR, commit_after_abort};
+use super::cleanup::{COMPACT, HOUR, SEGMENTS, commit_after_abort};
 use super::records::batch_of;
 use super::script::{HOUR_MS, LONG_MS, Script};
-use super::topics::SET;
+use super::topics::{NO_ROLL_BY_AGE, SET};
 use super::transactions::Producer;
 use crate::client::now;
+use crate::workload::kafka::RETENTION_INTERVAL;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
 
@@ -55,4 +57,30 @@ pub(super) async fn compacted_backlog(s: &mut Script) -> Step {
     s.move_to(&[lagging, spare]).await?;
     commit_after_abort(s, &mut producer, "c").await?;
     s.await_compaction("a b c", "a b c").await
+}
+
+/// A replica is moved away while its broker is down, and a tombstone comes and goes. When the replica is moved back, the
+/// broker must not go on from its former log, which still has the deleted key.
+pub(super) async fn missed_tombstone(s: &mut Script) -> Step {
+    s.needs_setting(RETENTION_INTERVAL)?;
+    let config =
+        [COMPACT[0], COMPACT[1], SEGMENTS, NO_ROLL_BY_AGE, (MIN_ISR, "1"), ("delete.retention.ms", "0")];
+    let created = s.create_ring(2, &config).await;
+    s.unless_segments_are_refused(created).await?;
+
+    let [lost, next, _] = s.await_loss().await?;
+    s.await_partition("a partition that lost its leader", (next, vec![next], vec![lost])).await?;
+    s.ok("one replica", s.reassign(Some(&[next]))).await?;
+    s.await_partition("a partition without its lost replica", (next, vec![next], vec![])).await?;
+    let mut tombstone = BatchBuilder::default();
+    tombstone.record(now(), Some(b"k"), None);
+    s.append(s.produce(tombstone.build()), 1).await?;
+    s.append(s.produce_one("kept"), 2).await?;
+    s.await_compaction("kept", "kept").await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    let nodes = Vec::from_iter([lost, next].into_iter().filter_map(|id| s.client.node_of(id)));
+    s.move_to(&nodes).await?;
+    eventually!(s, "whether a new leader has the last key", s.keys(false).await?.ends_with("kept"), true);
+    same("the keys of a replica that was moved away and back", s.keys(false).await?.as_str(), "kept")
 }

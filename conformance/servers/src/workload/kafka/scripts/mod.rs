@@ -174,7 +174,7 @@ impl Scripted for Kafka {
         RECORDS => lowered_limits::{lowered_batch_size};
         CLEANUP => own_settings::{longer_retention, revoked_cleanup, inherited_retention};
         CLEANUP => reused_names::{reused_names};
-        CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog};
+        CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog, missed_tombstone};
         CLEANUP => cleaner_passes::{delete_horizons, expired_markers, compacted_tail};
         CLEANUP => cleaner_passes::{open_compaction, compacted_epochs, rewritten_batches};
         CLEANUP => log_starts::{copied_start, deleted_epochs, active_aborts, closed_aborts};
