@@ -12,7 +12,7 @@ use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::RETENTION_INTERVAL;
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same, wrong};
 
 /// One pass empties whole segments, at the start of a log and within it. A fetch from any offset gets the next batch.
 pub(super) async fn emptied_segments(s: &mut Script) -> Step {
@@ -79,8 +79,8 @@ pub(super) async fn missed_tombstone(s: &mut Script) -> Step {
     s.await_compaction("kept", "kept").await?;
 
     s.await_stage(Stage::Restarted).await?;
-    let nodes = Vec::from_iter([lost, next].into_iter().filter_map(|id| s.client.node_of(id)));
-    s.move_to(&nodes).await?;
+    let follower = s.client.node_of(next).ok_or_else(|| wrong("a replica", &next, &"a broker"))?;
+    s.move_to(&[s.attempt.lost()?, follower]).await?;
     eventually!(s, "whether a new leader has the last key", s.keys(false).await?.ends_with("kept"), true);
     same("the keys of a replica that was moved away and back", s.keys(false).await?.as_str(), "kept")
 }
