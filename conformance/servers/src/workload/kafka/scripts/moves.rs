@@ -13,6 +13,9 @@ use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_
 /// Kafka forgets after ten seconds what it has sent.
 const QUOTA_WINDOW_MS: u64 = 9000;
 
+/// Bytes per second at which one batch uses up that window. A rate of 1 would hide most mistakes in units and arithmetic.
+const LOW_RATE: &str = "20";
+
 /// Bytes per second at which a move takes several waits, and half a second in all.
 const HIGHER_RATE: &str = "8000";
 
@@ -40,7 +43,7 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
         if s.attempt.is_repeated() {
             s.set_on_brokers(Some(node), &rate, None).await?;
         }
-        s.set_on_brokers(Some(node), &rate, Some("1")).await?;
+        s.set_on_brokers(Some(node), &rate, Some(LOW_RATE)).await?;
     }
     if side == "follower" {
         catch_up_at_once(&mut s.other("small"), [spare, lagging], &replicas).await?;
@@ -53,7 +56,7 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
     s.ok("a third replica", s.reassign(Some(&ids))).await?;
     unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
     sleep_ms(1000).await;
-    same("the number of moves at one byte a second", s.reassignments().await?.len(), 1)?;
+    same("the number of moves that a throttle holds back", s.reassignments().await?.len(), 1)?;
     same("the records that a throttle leaves a consumer", s.keyed_records(8, 1, false).await?.len(), 2)?;
     unlisted.await_isr(&[spare, lagging]).await?;
     s.attempt.end_deadline();
