@@ -13,6 +13,7 @@ use highwater_proxy::Messages;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::client::now;
 use crate::workload::own_rule::OwnRule;
 use crate::workload::recorder::lock;
 
@@ -29,6 +30,9 @@ const POLLING: Duration = Duration::from_secs(10);
 
 /// How the wait for a response ends, in [`Attempt::note_wait`].
 const NO_RESPONSE: &str = ": no response";
+
+/// How far a server's clock may be from the suite's. It also covers the time that a script takes.
+const CLOCK_SKEW_MAX_MS: u64 = 3_600_000;
 
 /// How many characters of a response a report shows.
 const SHOWN_MAX: usize = 300;
@@ -344,6 +348,14 @@ impl Attempt {
 
 pub(in crate::workload) fn same<T: PartialEq + Debug>(step: &str, found: T, expected: T) -> Step {
     if found == expected { Ok(()) } else { Err(wrong(step, &found, &expected)) }
+}
+
+/// For a time that a server has just taken from its own clock. Such times may all agree, and still have the wrong origin or unit.
+pub(in crate::workload) fn is_current(step: &str, time_ms: i64) -> Step {
+    match time_ms.abs_diff(now()) < CLOCK_SKEW_MAX_MS {
+        true => Ok(()),
+        false => Err(wrong(step, &time_ms, &format_args!("about {} ms since 1970", now()))),
+    }
 }
 
 pub(in crate::workload) fn wrong(step: &str, found: &dyn Debug, expected: &dyn Debug) -> End {

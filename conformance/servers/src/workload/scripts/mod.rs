@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::recorder::lock;
 use super::{Context, Nemesis, Requirement, Stop, Workload, early_end};
 pub(super) use attempt::{
-    Attempt, End, Peer, Roles, Stage, Step, eventually, same, sleep_ms, sorted, together, wrong,
+    Attempt, End, Peer, Roles, Stage, Step, eventually, is_current, same, sleep_ms, sorted, together, wrong,
 };
 pub(super) use pending::{ATTEMPTS_MAX, is_violation};
 use pending::{Pending, TOO_SLOW, Verdict, new};

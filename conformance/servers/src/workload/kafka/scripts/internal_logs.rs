@@ -6,7 +6,7 @@ use highwater_core::group::partition_of;
 use super::script::Script;
 use crate::records::{self, Decoded};
 use crate::workload::kafka::topics::{Partition, Policy};
-use crate::workload::scripts::{End, Step};
+use crate::workload::scripts::{End, Step, is_current};
 
 /// The partition of a script's group or transactional id, read up to `offset`.
 pub(super) struct InternalLog {
@@ -37,10 +37,15 @@ impl InternalLog {
         let (step, end) = ("a coordinator's records", s.offset(LATEST).await?);
         while *offset < end {
             let bytes = s.read(step, s.fetch(*offset)).await?.records.unwrap_or_default();
+            let mut times = Vec::new();
             let next = records::decode(&bytes, &mut |record: Decoded<'_>| {
+                times.push(record.time);
                 visit(record);
                 Ok(())
             });
+            times
+                .into_iter()
+                .try_for_each(|time| is_current("the timestamp of a coordinator's record", time))?;
             let failure = |found| End::Wrong { step: step.to_owned(), found };
             match next.map_err(failure)? {
                 Some(next) => *offset = next,

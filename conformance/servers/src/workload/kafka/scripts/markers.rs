@@ -13,7 +13,7 @@ use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::kafka::view::OFFSETS_TOPIC;
-use crate::workload::scripts::{Stage, Step, eventually, same, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, is_current, same, wrong};
 
 /// Later than that of any coordinator.
 const COORDINATOR_EPOCH: i32 = 1_000_000;
@@ -102,8 +102,14 @@ pub(super) async fn offset_markers(s: &mut Script) -> Step {
         same(&format!("the results of WriteTxnMarkers for {step}"), codes, vec![code; 2])?;
     }
     for (s, start) in [(s, 0), (&mut offsets, start)] {
-        let own = markers_from(s, start).await?.into_iter().filter(|it| it.producer_id == id);
-        same("the epochs of a producer's markers", own.map(|it| it.producer_epoch).collect(), vec![3, 4])?;
+        let mut own = markers_from(s, start).await?;
+        own.retain(|it| it.producer_id == id);
+        same(
+            "the epochs of a producer's markers",
+            own.iter().map(|it| it.producer_epoch).collect(),
+            vec![3, 4],
+        )?;
+        own.iter().try_for_each(|it| is_current("the timestamp of a marker", it.max_timestamp))?;
     }
     Ok(())
 }

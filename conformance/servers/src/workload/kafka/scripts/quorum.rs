@@ -13,7 +13,7 @@ use super::script::Script;
 use super::topics::{DELETE, SET, creating};
 use crate::wire::describe_quorum;
 use crate::workload::kafka::admin::{GROUP, GROUP_SETTING, metadata_records};
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same, sorted};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, is_current, same, sorted};
 
 /// How long a controller that is cut off gets to confirm something wrongly.
 const WAIT_MS: i32 = 150;
@@ -38,6 +38,9 @@ impl Script {
         )?;
         let ahead = replicas(&it).find(|it| it.last_caught_up_timestamp > it.last_fetch_timestamp);
         same("a replica that caught up after its last fetch", ahead, None)?;
+        if let Some(time) = replicas(&it).map(|it| it.last_fetch_timestamp).max().filter(|time| *time != -1) {
+            is_current("the time of the quorum's last fetch", time)?;
+        }
         Ok(it)
     }
 

@@ -28,7 +28,7 @@ use crate::wire::CONSUMER;
 use crate::workload::kafka::readers::{self, Position};
 use crate::workload::kafka::view::OFFSETS_TOPIC;
 use crate::workload::kafka::{SESSION_SLOTS, read_committed};
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{End, Stage, Step, eventually, is_current, same, sleep_ms};
 
 /// The size of each record's value. Two batches of one record fit into 1 KiB.
 const VALUE_BYTES: usize = 350;
@@ -508,7 +508,7 @@ pub(super) async fn validation(s: &mut Script) -> Step {
     let mut other = s.other("rewritten");
     other.create(&[("message.timestamp.type", "LogAppendTime"), ("compression.type", "gzip")]).await?;
     let appended = other.ok("a batch", other.produce(batch_of("k", &[1, 2]))).await?.log_append_time_ms;
-    same("whether the append time is recent", appended > time - HOUR_MS, true)?;
+    is_current("the append time", appended)?;
     let data = other.read("a batch", other.fetch(0)).await?;
     let stored = read_committed::whole_batches(&data)
         .next()

@@ -14,7 +14,7 @@ use super::transactions::Producer;
 use crate::records::Decoded;
 use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::view::TRANSACTIONS_TOPIC;
-use crate::workload::scripts::{Step, same, sleep_ms};
+use crate::workload::scripts::{Step, is_current, same, sleep_ms};
 
 /// A state's name, and its number in the log.
 type State = (&'static str, u8);
@@ -81,6 +81,7 @@ impl Log {
             ),
             (described.transaction_start_time_ms, true, is_version_2),
         )?;
+        is_current("the stored update time of a transaction", updated_ms)?;
         self.updated_ms = updated_ms;
         sleep_ms(5).await;
         Ok(())

@@ -25,7 +25,7 @@ use crate::client::now;
 use crate::workload::kafka::TRANSACTION_REPLICAS;
 use crate::workload::kafka::commits::TRANSACTION_KEY;
 use crate::workload::kafka::txn_producer::{OLD_END, OLD_PRODUCE};
-use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, sorted};
+use crate::workload::scripts::{Stage, Step, eventually, is_current, same, sleep_ms, sorted};
 
 pub(super) const OPPOSITE: &str = "the opposite decision";
 
@@ -274,6 +274,7 @@ async fn transactions(s: &mut Script, is_version_2: bool) -> Step {
     }
     let first = producer.write(s, "b").await?;
     let began = s.await_state("Ongoing").await?.transaction_start_time_ms;
+    is_current("the start time of a transaction", began)?;
     sleep_ms(5).await;
     s.partition.index = 2;
     s.gets("an unknown partition", producer.add(s), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;

@@ -15,8 +15,7 @@ use super::client::{
 };
 use super::refusals::FRAME_MAX;
 use super::watches::{RECURSIVE, add};
-use crate::client::now;
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sorted, wrong};
+use crate::workload::scripts::{End, Stage, Step, eventually, is_current, same, sorted, wrong};
 use crate::workload::zookeeper::codec::parse_acl;
 use crate::workload::zookeeper::requests::OPEN;
 use crate::workload::zookeeper::session::write_request;
@@ -99,8 +98,8 @@ pub(super) async fn modes(s: &mut Script) -> Step {
     let mut stats = Vec::new();
     for name in ["a", "0000000002"] {
         let stat = client.stat(&s.path(name)).await?;
-        let found = stat.map(|it| (it.ephemeral_owner, it.ctime.abs_diff(now()) < 3_600_000));
-        same("a znode's owner, and whether it is recent", found, Some((0, true)))?;
+        same("a znode's owner", stat.map(|it| it.ephemeral_owner), Some(0))?;
+        is_current("a znode's ctime", stat.unwrap_or_default().ctime)?;
         stats.push((name, stat));
     }
 
@@ -384,6 +383,7 @@ pub(super) async fn multi_results(s: &mut Script) -> Step {
         let found = client.ok("each kind of operation", request).await?;
         let root = client.stat(&s.root).await?.unwrap_or_default();
         let (zxid, time) = (root.mzxid, root.mtime);
+        is_current("the mtime after a multi", time)?;
         let new = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, ..Stat::default() };
         let results = vec![
             OpResult::Create2(Create2Response { path: path.clone(), stat: Stat { data_length: 5, ..new } }),
