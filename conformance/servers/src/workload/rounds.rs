@@ -304,7 +304,7 @@ impl Judge<'_> {
         failure
     }
 
-    /// One line for each other clause that the round violated, and for each other script that failed.
+    /// One line for each other clause that the round violated, and for each other way in which scripts failed.
     fn other_findings(&self, first: &WorkloadFailure, anomalies: &[Anomaly], played: &Played) -> Vec<String> {
         let is_new = |&(clause, found): &(&str, &str)| {
             found != first.found && !self.request.observer.is_known(clause, found)
@@ -312,12 +312,16 @@ impl Judge<'_> {
         let mut clauses = BTreeSet::from([first.clause.as_str()]);
         let recorded = anomalies.iter().map(|anomaly| (anomaly.clause, anomaly.found.as_str()));
         let unrecorded = played.violated.iter().map(|(one, _)| (one.clause, one.found.as_str()));
-        recorded
+        let all = recorded
             .filter(is_new)
             .filter(|(clause, _)| clauses.insert(clause))
             .chain(unrecorded.filter(is_new))
-            .map(|(clause, found)| format!("also violates {clause}: {}", first_line(found)))
-            .collect()
+            .map(|(clause, found)| (clause, first_line(found)));
+        Vec::from_iter(
+            scripts::fold_findings(all)
+                .iter()
+                .map(|(clause, found)| format!("also violates {clause}: {found}")),
+        )
     }
 
     /// Writes the history, and the one that is cut to the anomaly. Returns the first one's path, and a note on both.

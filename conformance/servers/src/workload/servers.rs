@@ -14,10 +14,10 @@ use crate::launch::scope::LaterSettings;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
 
-/// How many files a line of the history names.
+/// How many names a line of the history or the report has.
 const NAMED_MAX: usize = 3;
 
-fn counted(names: &[String]) -> String {
+pub(super) fn counted(names: &[String]) -> String {
     match names.len() {
         0 => "0".to_owned(),
         count @ ..=NAMED_MAX => format!("{count} ({})", names.join(", ")),

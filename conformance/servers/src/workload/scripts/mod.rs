@@ -15,12 +15,13 @@ use std::pin::Pin;
 use tokio::time::Instant;
 
 use super::recorder::lock;
+use super::servers::counted;
 use super::{Context, Nemesis, Requirement, Stop, Workload, early_end};
 pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, is_current, same, sleep_ms, sorted, together, wrong,
 };
 pub(super) use pending::{ATTEMPTS_MAX, is_violation};
-use pending::{Pending, TOO_SLOW, Verdict, new};
+use pending::{Pending, TOO_SLOW, Verdict, new, split_script};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
@@ -152,9 +153,52 @@ pub(super) fn fold_notes(notes: impl IntoIterator<Item = String>) -> Vec<String>
     notes
 }
 
+/// One defect can fail dozens of scripts at the same step. Those of one clause share the line of the first.
+pub(super) fn fold_findings<'a>(all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str, String)> {
+    let mut lines = Vec::<(&str, &str, Vec<String>)>::new();
+    for (clause, found) in all {
+        let alike = split_script(found).and_then(|(name, rest)| {
+            let is_alike = |first| split_script(first).is_some_and(|it| it.1 == rest);
+            Some((name, lines.iter_mut().find(|line| line.0 == clause && is_alike(line.1))?))
+        });
+        match alike {
+            Some((name, line)) => line.2.push(name.to_owned()),
+            None => lines.push((clause, found, Vec::new())),
+        }
+    }
+    let text = |(clause, found, others): (&'a str, &str, Vec<String>)| match others.is_empty() {
+        true => (clause, found.to_owned()),
+        false => (clause, format!("{found}; other scripts with that failure: {}", counted(&others))),
+    };
+    lines.into_iter().map(text).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn failure_of(script: &str, step: &str) -> String {
+        let mut pending = new::<()>(&(script, ("", ""), |()| Box::pin(async { Ok(()) })));
+        let mut progress = attempt::Progress::default();
+        (progress.end, progress.is_conclusive) = (Some(Err(wrong(step, &1, &2))), true);
+        let Verdict::Failed { found, .. } = pending.count(1, progress) else { panic!("it must fail") };
+        found
+    }
+
+    #[test]
+    fn scripts_that_fail_alike_share_a_line() {
+        let all = [
+            ("one", failure_of("a", "x")),
+            ("one", failure_of("b", "y")),
+            ("two", failure_of("c", "x")),
+            ("one", "n1 exited".to_owned()),
+            ("one", failure_of("d", "x")),
+            ("one", failure_of("e", "x")),
+        ];
+        let mut expected = all[..4].to_vec();
+        expected[0].1.push_str("; other scripts with that failure: 2 (d, e)");
+        assert_eq!(fold_findings(all.iter().map(|(clause, found)| (*clause, found.as_str()))), expected);
+    }
 
     #[test]
     fn many_second_attempts_share_a_line() {

@@ -123,6 +123,11 @@ impl<S> Pending<S> {
     }
 }
 
+/// The script in the text of a [`Verdict::Failed`], and what follows its name.
+pub(super) fn split_script(found: &str) -> Option<(&str, &str)> {
+    found.strip_prefix("in attempt ")?.split_once(" of the script ")?.1.split_once(',')
+}
+
 /// Whether wrong responses at these steps, of which the last is new, are too many for chance.
 pub(in crate::workload) fn is_violation(wrong: &[String]) -> bool {
     repeats_of_last(wrong) == WRONG_AT_ONE_STEP || wrong.len() == WRONG_AT_ANY_STEP
