@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use highwater_supervisor::links::Links;
 use highwater_supervisor::proxy::{Route, serve_with};
+use highwater_wire::Uuid;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
@@ -351,6 +352,12 @@ impl Messages {
     /// Whether a packet between a ZooKeeper leader and a learner has passed.
     pub fn has_seen_zab(&self) -> bool {
         lock(&self.0.checks).has_seen_zab
+    }
+
+    /// Whether the last response to a follower about a partition had a diverging epoch. `None` if none has passed.
+    #[doc(hidden)]
+    pub fn has_just_diverged(&self, follower: i32, topic: Uuid, partition: i32) -> Option<bool> {
+        lock(&self.0.checks).has_just_diverged(follower, topic, partition)
     }
 
     /// How often each clause has been checked.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_supervisor::proxy::Direction;
-use highwater_wire::ApiKey;
+use highwater_wire::{ApiKey, Uuid};
 
 use crate::message::{Fields, Kind, Message, Peer};
 pub(crate) use brokers::Exit;
@@ -237,7 +237,7 @@ pub(crate) struct Checks {
     findings: Findings,
     brokers: brokers::Brokers,
     kraft: kraft::Quorum,
-    partitions: partitions::Leaders,
+    partitions: partitions::Partitions,
     zab: zab::Ensemble,
 }
 
@@ -310,6 +310,10 @@ impl Checks {
         self.findings.wiped.insert(node, highwater_net::event_time());
         self.kraft.wiped(node);
         self.zab.wiped(node);
+    }
+
+    pub(crate) fn has_just_diverged(&self, follower: i32, topic: Uuid, partition: i32) -> Option<bool> {
+        self.partitions.has_just_diverged(follower, (topic, partition.into()))
     }
 
     pub(crate) fn violations(&self) -> Vec<Violation> {

@@ -39,11 +39,30 @@ impl Link {
     }
 }
 
-/// The leader of each epoch of each partition.
 #[derive(Debug, Default)]
-pub(super) struct Leaders(BTreeMap<(i64, Partition), Shown<i32>>);
+pub(super) struct Partitions {
+    /// The leader of each epoch of each partition.
+    leaders: BTreeMap<(i64, Partition), Shown<i32>>,
+    /// The leader epoch of each follower's last response about a partition, and whether it had a diverging epoch.
+    served: BTreeMap<(i32, Partition), (i64, bool)>,
+}
 
-impl Leaders {
+impl Partitions {
+    pub(super) fn has_just_diverged(&self, follower: i32, partition: Partition) -> Option<bool> {
+        self.served.get(&(follower, partition)).map(|(_, has_diverged)| *has_diverged)
+    }
+
+    fn note_response(&mut self, follower: i32, partition: Partition, epoch: i64, has_diverged: bool) {
+        if self.served.len() > LEADERS_MAX {
+            self.served.clear();
+        }
+        let last = self.served.entry((follower, partition)).or_default();
+        // A follower ignores the late response of a former leader.
+        if epoch >= last.0 {
+            *last = (epoch, has_diverged);
+        }
+    }
+
     pub(super) fn observe(&mut self, findings: &mut Findings, link: &mut Link, passing: &Passing<'_>) {
         let message = passing.message;
         let is_fetch = passing.is(ApiKey::Fetch) && message.common.get(Field::Replica).is_some();
@@ -65,12 +84,15 @@ impl Leaders {
                 }
                 continue;
             }
+            if is_fetch {
+                self.note_response(passing.dialler, partition, epoch, part.is(Field::Diverging));
+            }
             let leader = if is_fetch { Some(sender) } else { findings.node(part.number(Field::Leader)) };
             if let Some(now) = leader.filter(|_| are_epochs_unique).map(|leader| (leader, seen.clone())) {
-                if self.0.len() > LEADERS_MAX {
-                    self.0.pop_first();
+                if self.leaders.len() > LEADERS_MAX {
+                    self.leaders.pop_first();
                 }
-                let first = self.0.entry((epoch, partition)).or_insert_with(|| now.clone());
+                let first = self.leaders.entry((epoch, partition)).or_insert_with(|| now.clone());
                 findings
                     .check_leader("isr/elect/1", first, &now, || format!("{} in epoch {epoch}", name(part)));
             }

@@ -211,6 +211,18 @@ fn partition_has_one_leader_in_an_epoch_and_its_high_watermark_stays() {
 }
 
 #[test]
+fn follower_has_just_diverged_until_the_newest_leader_responds_again() {
+    let proxies = Proxies::new();
+    let has_diverged = |follower| proxies.messages.has_just_diverged(follower, TOPIC, 0);
+    let mut ends = proxies.connect(1);
+    ends.fetch(TOPIC, 2, 4, 9, -1);
+    proxies.connect(3).fetch(TOPIC, 2, 3, 9, 9);
+    assert_eq!([has_diverged(2), has_diverged(3)], [Some(true), None]);
+    ends.fetch(TOPIC, 2, 4, 8, 8);
+    assert_eq!(has_diverged(2), Some(false));
+}
+
+#[test]
 fn high_watermark_goes_back_only_from_the_log_start_offset() {
     let proxies = Proxies::new();
     let mut ends = proxies.connect(1);

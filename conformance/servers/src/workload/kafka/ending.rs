@@ -16,6 +16,7 @@ use super::producers::write_to_leader;
 use super::read_committed::await_stable;
 use super::readers::{FROM_FOLLOWERS, Position, fetch, wait_at_end};
 use super::sessions::Reader;
+use super::stale_high_watermarks::FollowerWait;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
 use super::{
@@ -142,8 +143,9 @@ impl Ending<'_, '_> {
         for node in self.client.nodes() {
             let mut reader =
                 Reader::new(self.kafka.client("final"), node, Arc::clone(&self.kafka.partitions), &ranges);
+            let wait = FollowerWait::new(self.nemesis, node);
             self.nemesis
-                .until("a consumer to read the last records", async || reader.catch_up().await)
+                .until("a consumer to read the last records", async || reader.catch_up(&wait).await)
                 .await?;
         }
         Ok(())
@@ -325,7 +327,7 @@ impl Ending<'_, '_> {
         for partition in &self.partitions {
             let Some(view) = partition.newest(&self.client) else { continue };
             for &node in view.replicas.iter().filter(|node| Some(**node) != view.leader) {
-                let client = &mut self.client;
+                let (client, wait) = (&mut self.client, FollowerWait::new(self.nemesis, node));
                 let read = async || {
                     if partition.newest(client).is_none() {
                         return is_temporary(partition);
@@ -337,6 +339,7 @@ impl Ending<'_, '_> {
                     match result {
                         // A broker need not serve consumers as a follower. Its copy is read when it leads.
                         Err(Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER)) => Ok(()),
+                        Err(_) if wait.is_excused(client, partition).await => Ok(()),
                         result => result.map_err(|failure| failure.to_string()),
                     }
                 };
@@ -479,7 +482,7 @@ async fn read_as_leader(
                 client.leave_out("OffsetForLeaderEpoch", &failure);
                 return Ok(());
             }
-            result => result?,
+            result => _ = result?,
         }
     }
     Ok(())

@@ -164,7 +164,7 @@ pub(super) async fn end_of_epoch(
     node: Node,
     partition: &Partition,
     epoch: i32,
-) -> Result<(), Failure> {
+) -> Result<i64, Failure> {
     let partitions = vec![OffsetForLeaderPartition {
         partition: partition.index,
         current_leader_epoch: -1,
@@ -194,7 +194,7 @@ pub(super) async fn end_of_epoch(
         *recorded =
             Op::OffsetForLeaderEpoch(OffsetForLeaderEpoch { end_offset: (*end >= 0).then_some(*end), ..op });
     });
-    result.map(drop)
+    result
 }
 
 /// Deletes the older records of some partitions. Now and then that is all of them, so that a follower's log ends before the leader's starts.

@@ -38,6 +38,7 @@ mod sessions;
 mod settings;
 mod settling;
 mod shutdown;
+mod stale_high_watermarks;
 mod strict_offsets;
 mod support;
 mod timed_flushes;

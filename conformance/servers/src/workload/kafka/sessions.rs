@@ -10,6 +10,7 @@ use highwater_wire::messages::fetch::request::{FetchTopic, ForgottenTopic};
 
 use super::client::{Client, Failure, TIMEOUT, check};
 use super::readers::{FROM_FOLLOWERS, Position, SIZES, begin, data_of, fetch, received, request, topic};
+use super::stale_high_watermarks::FollowerWait;
 use super::topics::{Partition, Policy};
 use crate::wire::FETCH_BY_NAME;
 use crate::workload::recorder::lock;
@@ -81,11 +82,24 @@ impl Reader {
     }
 
     /// Fetches until it has reached its goals, or gets no further.
-    pub(super) async fn catch_up(&mut self) -> Result<(), String> {
+    pub(super) async fn catch_up(&mut self, wait: &FollowerWait) -> Result<(), String> {
         loop {
             let (before, result) = (self.offsets.clone(), self.poll().await);
-            if result.is_ok() || self.offsets == before {
+            if result.is_ok() {
                 return result;
+            }
+            if self.offsets == before {
+                self.drop_excused_goals(wait).await;
+                return result;
+            }
+        }
+    }
+
+    async fn drop_excused_goals(&mut self, wait: &FollowerWait) {
+        for &place in self.session.cached.keys() {
+            let (offset, goal) = (self.offsets[place], &mut self.goals[place]);
+            if offset < *goal && wait.is_excused(&mut self.client, &self.partitions[place]).await {
+                *goal = offset;
             }
         }
     }
