@@ -194,9 +194,7 @@ pub(super) async fn open_compaction(s: &mut Script) -> Step {
     for key in ["a", "deleted"] {
         producer.write(s, key).await?;
     }
-    let mut tombstone = BatchBuilder::default();
-    tombstone.record(now(), Some(b"deleted"), None);
-    s.ok("a tombstone", s.produce(tombstone.build())).await?;
+    s.ok("a tombstone", s.produce_tombstone("deleted")).await?;
     s.ok("a record", s.produce_one("y")).await?;
     for stage in [Stage::Healthy, Stage::Rejoined] {
         s.await_stage(stage).await?;

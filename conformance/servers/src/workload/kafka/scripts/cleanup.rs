@@ -195,9 +195,7 @@ pub(super) async fn compaction(s: &mut Script) -> Step {
     for key in ["b", "deleted", "a"] {
         s.ok("a record", s.produce_one(key)).await?;
     }
-    let mut tombstone = BatchBuilder::default();
-    tombstone.record(now(), Some(b"deleted"), None);
-    s.ok("a tombstone", s.produce(tombstone.build())).await?;
+    s.ok("a tombstone", s.produce_tombstone("deleted")).await?;
     for (key, is_commit) in [("b", false), ("c", true), ("aborted", false), ("d", true)] {
         producer.write(s, key).await?;
         // Its marker is in another segment.

@@ -1,7 +1,6 @@
 //! Scripts about consumers and followers whose next offset the cleaner has removed.
 
 use highwater_conformance_history::kafka::EARLIEST;
-use highwater_core::batch::BatchBuilder;
 
 use super::cleaner_passes::header_at;
 use super::cleanup::{COMPACT, HOUR, SEGMENTS, commit_after_abort};
@@ -12,7 +11,7 @@ use super::transactions::Producer;
 use crate::client::now;
 use crate::workload::kafka::RETENTION_INTERVAL;
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{Roles, Stage, Step, eventually, same, wrong};
+use crate::workload::scripts::{Roles, Stage, Step, eventually, same};
 
 /// One pass empties whole segments, at the start of a log and within it. A fetch from any offset gets the next batch.
 pub(super) async fn emptied_segments(s: &mut Script) -> Step {
@@ -72,15 +71,12 @@ pub(super) async fn missed_tombstone(s: &mut Script) -> Step {
     s.await_partition("a partition that lost its leader", (next, vec![next], vec![lost])).await?;
     s.ok("one replica", s.reassign(Some(&[next]))).await?;
     s.await_partition("a partition without its lost replica", (next, vec![next], vec![])).await?;
-    let mut tombstone = BatchBuilder::default();
-    tombstone.record(now(), Some(b"k"), None);
-    s.append(s.produce(tombstone.build()), 1).await?;
+    s.append(s.produce_tombstone("k"), 1).await?;
     s.append(s.produce_one("kept"), 2).await?;
     s.await_compaction("kept", "kept").await?;
 
     s.await_stage(Stage::Restarted).await?;
-    let follower = s.client.node_of(next).ok_or_else(|| wrong("a replica", &next, &"a broker"))?;
-    s.move_to(&[s.attempt.lost()?, follower]).await?;
+    s.move_to(&[s.attempt.lost()?, s.broker("a replica", next)?]).await?;
     eventually!(s, "whether a new leader has the last key", s.keys(false).await?.ends_with("kept"), true);
     same("the keys of a replica that was moved away and back", s.keys(false).await?.as_str(), "kept")
 }

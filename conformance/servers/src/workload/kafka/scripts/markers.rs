@@ -13,7 +13,7 @@ use crate::client::now;
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::kafka::view::OFFSETS_TOPIC;
-use crate::workload::scripts::{Stage, Step, eventually, is_current, same, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, is_current, same};
 
 /// Later than that of any coordinator.
 const COORDINATOR_EPOCH: i32 = 1_000_000;
@@ -77,10 +77,7 @@ pub(super) async fn offset_markers(s: &mut Script) -> Step {
     let chosen = &topic.partitions[s.client.rng.usize(..topic.partitions.len().max(1))];
     offsets.partition =
         Partition::new(OFFSETS_TOPIC, 0, topic.topic_id, chosen.partition_index, Policy::Nothing);
-    let leader = s
-        .client
-        .node_of(chosen.leader_id)
-        .ok_or_else(|| wrong("a leader", &chosen.leader_id, &"a broker"))?;
+    let leader = s.broker("a leader", chosen.leader_id)?;
     s.create_replicas(&[leader], &[]).await?;
     s.append(s.produce_one("a"), 0).await?;
     let (id, start) = (s.producer_id().await?, offsets.offset(LATEST).await?);

@@ -99,6 +99,12 @@ impl Script {
         self.produce(batch_of(key, &[now()]))
     }
 
+    pub(super) fn produce_tombstone(&self, key: &str) -> ProduceRequest {
+        let mut batch = BatchBuilder::default();
+        batch.record(now(), Some(key.as_bytes()), None);
+        self.produce(batch.build())
+    }
+
     /// Sends a batch that must be acknowledged with this offset.
     pub(super) async fn append(&mut self, request: ProduceRequest, offset: i64) -> Step {
         let step = format!("the batch at offset {offset}");

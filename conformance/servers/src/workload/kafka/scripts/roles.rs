@@ -77,7 +77,12 @@ impl Script {
 
     pub(super) async fn coordinator(&mut self, key_type: i8) -> Step<Node> {
         let id = self.coordinator_id(key_type).await?;
-        self.client.node_of(id).ok_or_else(|| wrong("the coordinator", &id, &"a broker"))
+        self.broker("the coordinator", id)
+    }
+
+    /// The node with an id that a response has given for `what`.
+    pub(super) fn broker(&self, what: &str, id: i32) -> Step<Node> {
+        self.client.node_of(id).ok_or_else(|| wrong(what, &id, &"a broker"))
     }
 
     /// Takes a name whose group or transactional id has this node as its coordinator.
