@@ -49,7 +49,7 @@ fn in_history<T: Protocol>(context: &Context<T>, nemesis: &Nemesis<'_, T>) -> Op
 
 fn elsewhere<T: Protocol>(context: &Context<T>, nemesis: &Nemesis<'_, T>) -> Option<&'static str> {
     let of_proxies = nemesis.violations().into_iter().map(|it| (it.clause, it.what));
-    let others = context.statuses.violated().into_iter().map(|((clause, _), found, _)| (clause, found));
+    let others = context.statuses.violated().into_iter().map(|it| (it.requirement.0, it.found));
     of_proxies.chain(others).find(|(clause, found)| !nemesis.observer.accepts(clause, found)).map(|it| it.0)
 }
 

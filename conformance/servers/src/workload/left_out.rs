@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// How many a line of the report names.
+/// How many a line of the report or the history names.
 const NAMED_MAX: usize = 4;
 
 /// What is played, as the report calls it.
@@ -110,6 +110,15 @@ impl LeftOut {
             format!("left out: {named} ({reason})")
         };
         by_reason.into_iter().map(line).collect()
+    }
+}
+
+/// How many there are, and the first few.
+pub(super) fn counted(names: &[String]) -> String {
+    match names.len() {
+        0 => "0".to_owned(),
+        count @ ..=NAMED_MAX => format!("{count} ({})", names.join(", ")),
+        count => format!("{count} (such as {})", names[..NAMED_MAX].join(", ")),
     }
 }
 

@@ -16,12 +16,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
 use super::left_out::LeftOut;
+use super::scripts::ScriptFailure;
 use super::sequences::Turns;
 use super::servers::Servers;
 use super::shape::{Shape, draw};
-use super::{
-    Clusters, Context, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop, Workload, schedule,
-};
+use super::status::Violated;
+use super::{Clusters, Context, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule};
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
 use crate::launch::{CLIENT, CONTROLLER};
@@ -59,13 +59,21 @@ pub(super) struct Round<'a> {
     pub(super) sequences: &'a [String],
 }
 
+/// A violation that no operation shows.
+pub(super) struct Unrecorded {
+    pub(super) anomaly: Anomaly,
+    /// What the proxies saw, if they found it.
+    pub(super) messages: Vec<String>,
+    pub(super) script: Option<ScriptFailure>,
+}
+
 /// What happened.
 pub(super) struct Played {
     pub(super) nodes: usize,
     pub(super) history: History,
     pub(super) faults: usize,
-    /// The violations that no operation shows, in their order. The proxies' come first, each with its messages.
-    pub(super) violated: Vec<(Anomaly, Vec<String>)>,
+    /// In their order, but the proxies' come first.
+    pub(super) violated: Vec<Unrecorded>,
     /// What those refer to: the history, and the faults after it.
     pub(super) evidence: History,
     pub(super) logs: Logs,
@@ -188,19 +196,24 @@ pub(super) fn play<W: Workload>(
     drop(nemesis);
 
     let operations = recorder.take();
-    let of_proxies = violations.into_iter().map(|Violation { clause, what, messages, .. }| {
-        let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
-        ((clause, BETWEEN_NODES), what, time, messages.into_iter().map(|(_, message)| message).collect())
-    });
-    let timed = |(requirement, found, time)| (requirement, found, recorder.time_of(time), Vec::new());
-    let violated: Vec<_> = of_proxies.chain(statuses.violated().into_iter().map(timed)).collect();
-    let evidence = W::Op::history(match violated.is_empty() {
+    let others = statuses.violated();
+    let evidence = W::Op::history(match violations.is_empty() && others.is_empty() {
         true => Vec::new(),
         false => operations.iter().cloned().chain(recorder.take_later_faults()).collect(),
     });
-    let located = |((clause, expected), found, time, messages): (Requirement, String, _, _)| {
-        (evidence.anomaly_at(time, clause, &found, expected), messages)
-    };
+    let of_proxies = violations.into_iter().map(|Violation { clause, what, messages, .. }| {
+        let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
+        Unrecorded {
+            anomaly: evidence.anomaly_at(time, clause, &what, BETWEEN_NODES),
+            messages: messages.into_iter().map(|(_, message)| message).collect(),
+            script: None,
+        }
+    });
+    let others =
+        others.into_iter().map(|Violated { requirement: (clause, expected), found, time, script }| {
+            let anomaly = evidence.anomaly_at(recorder.time_of(time), clause, &found, expected);
+            Unrecorded { anomaly, messages: Vec::new(), script }
+        });
     Ok(Played {
         nodes: size,
         faults: operations.iter().filter(|one| one.op.as_fault().is_some()).count(),
@@ -209,7 +222,7 @@ pub(super) fn play<W: Workload>(
             round.seed,
             size - non_voters
         )),
-        violated: violated.into_iter().map(located).collect(),
+        violated: of_proxies.chain(others).collect(),
         evidence,
         logs,
         inconclusive,

@@ -262,9 +262,9 @@ impl Judge<'_> {
             findings.anomalies.iter().find(|anomaly| !observer.is_known(anomaly.clause, &anomaly.found));
         let in_history = anomaly.map(|anomaly| self.failure(&played.history, anomaly, &[]));
         report.failure = in_history.or_else(|| {
-            let (anomaly, messages) =
-                played.violated.iter().find(|(one, _)| !observer.is_known(one.clause, &one.found))?;
-            Some(self.failure(&played.evidence, anomaly, messages))
+            let first =
+                played.violated.iter().find(|it| !observer.is_known(it.anomaly.clause, &it.anomaly.found))?;
+            Some(self.failure(&played.evidence, &first.anomaly, &first.messages))
         });
         match (&report.failure, &played.inconclusive) {
             (Some(first), _) => report.notes.extend(self.other_findings(first, &findings.anomalies, played)),
@@ -306,17 +306,15 @@ impl Judge<'_> {
 
     /// One line for each other clause that the round violated, and for each other way in which scripts failed.
     fn other_findings(&self, first: &WorkloadFailure, anomalies: &[Anomaly], played: &Played) -> Vec<String> {
-        let is_new = |&(clause, found): &(&str, &str)| {
-            found != first.found && !self.request.observer.is_known(clause, found)
-        };
+        let is_new =
+            |it: &Anomaly| it.found != first.found && !self.request.observer.is_known(it.clause, &it.found);
         let mut clauses = BTreeSet::from([first.clause.as_str()]);
-        let recorded = anomalies.iter().map(|anomaly| (anomaly.clause, anomaly.found.as_str()));
-        let unrecorded = played.violated.iter().map(|(one, _)| (one.clause, one.found.as_str()));
+        let recorded = anomalies.iter().filter(|it| is_new(it) && clauses.insert(it.clause));
+        let unrecorded = played.violated.iter().filter(|it| is_new(&it.anomaly));
         let all = recorded
-            .filter(is_new)
-            .filter(|(clause, _)| clauses.insert(clause))
-            .chain(unrecorded.filter(is_new))
-            .map(|(clause, found)| (clause, first_line(found)));
+            .map(|anomaly| (anomaly, None))
+            .chain(unrecorded.map(|it| (&it.anomaly, it.script.as_ref())))
+            .map(|(anomaly, script)| (anomaly.clause, first_line(&anomaly.found), script));
         Vec::from_iter(
             scripts::fold_findings(all)
                 .iter()

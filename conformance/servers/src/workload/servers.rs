@@ -9,21 +9,11 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_proxy::Messages;
 
 use super::files::Files;
+use super::left_out::counted;
 use crate::faults::Injection;
 use crate::launch::scope::LaterSettings;
 use crate::nodes::Nodes;
 use crate::simulated::SimulatedNodes;
-
-/// How many names a line of the history or the report has.
-const NAMED_MAX: usize = 3;
-
-pub(super) fn counted(names: &[String]) -> String {
-    match names.len() {
-        0 => "0".to_owned(),
-        count @ ..=NAMED_MAX => format!("{count} ({})", names.join(", ")),
-        count => format!("{count} (such as {})", names[..NAMED_MAX].join(", ")),
-    }
-}
 
 pub(super) enum Servers {
     Launched(Box<Nodes>),

@@ -10,6 +10,16 @@ use tokio::time::Instant;
 use super::Requirement;
 use super::left_out::{LeftOut, Reason, SCRIPT, SEQUENCE};
 use super::recorder::lock;
+use super::scripts::ScriptFailure;
+
+/// A violation that the history does not show.
+#[derive(Debug, Clone)]
+pub(super) struct Violated {
+    pub(super) requirement: Requirement,
+    pub(super) found: String,
+    pub(super) time: std::time::Instant,
+    pub(super) script: Option<ScriptFailure>,
+}
 
 #[derive(Debug, Default)]
 struct Status {
@@ -25,7 +35,7 @@ struct Shared {
     notes: BTreeSet<String>,
     left_out: LeftOut,
     warnings: Vec<Anomaly>,
-    violated: Vec<(Requirement, String, std::time::Instant)>,
+    violated: Vec<Violated>,
     panic: Option<String>,
 }
 
@@ -127,16 +137,22 @@ impl Statuses {
 
     /// Notes a violation that the history does not show, and after which the round goes on.
     pub(super) fn violate(&self, requirement: Requirement, found: String) {
-        self.violate_at(requirement, found, highwater_net::event_time());
+        let time = highwater_net::event_time();
+        lock(&self.0).violated.push(Violated { requirement, found, time, script: None });
     }
 
-    /// The same for one that was seen earlier.
-    pub(super) fn violate_at(&self, requirement: Requirement, found: String, time: std::time::Instant) {
-        lock(&self.0).violated.push((requirement, found, time));
+    /// The same for a script, whose attempt ended at this time.
+    pub(super) fn fail_script(
+        &self,
+        requirement: Requirement,
+        failure: ScriptFailure,
+        time: std::time::Instant,
+    ) {
+        let found = failure.to_string();
+        lock(&self.0).violated.push(Violated { requirement, found, time, script: Some(failure) });
     }
 
-    /// Each with its time.
-    pub(super) fn violated(&self) -> Vec<(Requirement, String, std::time::Instant)> {
+    pub(super) fn violated(&self) -> Vec<Violated> {
         lock(&self.0).violated.clone()
     }
 

@@ -14,14 +14,14 @@ use std::pin::Pin;
 
 use tokio::time::Instant;
 
+use super::left_out::counted;
 use super::recorder::lock;
-use super::servers::counted;
 use super::{Context, Nemesis, Requirement, Stop, Workload, early_end};
 pub(super) use attempt::{
     Attempt, End, Peer, Roles, Stage, Step, eventually, is_current, same, sleep_ms, sorted, together, wrong,
 };
-pub(super) use pending::{ATTEMPTS_MAX, is_violation};
-use pending::{Pending, TOO_SLOW, Verdict, new, split_script};
+pub(super) use pending::{ATTEMPTS_MAX, ScriptFailure, is_violation};
+use pending::{Pending, TOO_SLOW, Verdict, new};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
@@ -113,13 +113,13 @@ async fn judge<W: Scripted>(
                     script.last.inspect(|last| statuses.note(format!("{PASSED_LATER}{last}")));
                 }
                 // The others go on, since the user may have accepted this failure.
-                Verdict::Failed { found, stalls } => {
+                Verdict::Failed { failure, stalls } => {
                     statuses.record_script(&script.name, None);
-                    if stalls && nemesis.observer.is_known(script.requirement.0, &found) {
+                    if stalls && nemesis.observer.is_known(script.requirement.0, &failure.to_string()) {
                         may_hurry = false;
                     } else {
                         has_stalled |= stalls;
-                        statuses.violate_at(script.requirement, found, time);
+                        statuses.fail_script(script.requirement, failure, time);
                     }
                 }
             }
@@ -154,19 +154,18 @@ pub(super) fn fold_notes(notes: impl IntoIterator<Item = String>) -> Vec<String>
 }
 
 /// One defect can fail dozens of scripts at the same step. Those of one clause share the line of the first.
-pub(super) fn fold_findings<'a>(all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str, String)> {
-    let mut lines = Vec::<(&str, &str, Vec<String>)>::new();
-    for (clause, found) in all {
-        let alike = split_script(found).and_then(|(name, rest)| {
-            let is_alike = |first| split_script(first).is_some_and(|it| it.1 == rest);
-            Some((name, lines.iter_mut().find(|line| line.0 == clause && is_alike(line.1))?))
-        });
-        match alike {
-            Some((name, line)) => line.2.push(name.to_owned()),
-            None => lines.push((clause, found, Vec::new())),
+pub(super) fn fold_findings<'a>(
+    all: impl Iterator<Item = (&'a str, &'a str, Option<&'a ScriptFailure>)>,
+) -> Vec<(&'a str, String)> {
+    let mut lines = Vec::<(&str, &str, Option<&ScriptFailure>, Vec<String>)>::new();
+    for (clause, found, failure) in all {
+        let is_alike = |first: Option<&ScriptFailure>| failure.zip(first).is_some_and(|(a, b)| a.is_like(b));
+        match lines.iter_mut().find(|(other, _, first, _)| *other == clause && is_alike(*first)) {
+            Some((.., others)) => others.extend(failure.map(|it| it.script.clone())),
+            None => lines.push((clause, found, failure, Vec::new())),
         }
     }
-    let text = |(clause, found, others): (&'a str, &str, Vec<String>)| match others.is_empty() {
+    let text = |(clause, found, _, others): (&'a str, &str, _, Vec<String>)| match others.is_empty() {
         true => (clause, found.to_owned()),
         false => (clause, format!("{found}; other scripts with that failure: {}", counted(&others))),
     };
@@ -177,27 +176,28 @@ pub(super) fn fold_findings<'a>(all: impl Iterator<Item = (&'a str, &'a str)>) -
 mod tests {
     use super::*;
 
-    fn failure_of(script: &str, step: &str) -> String {
+    fn failure_of(script: &str, step: &str) -> Option<ScriptFailure> {
         let mut pending = new::<()>(&(script, ("", ""), |()| Box::pin(async { Ok(()) })));
         let mut progress = attempt::Progress::default();
         (progress.end, progress.is_conclusive) = (Some(Err(wrong(step, &1, &2))), true);
-        let Verdict::Failed { found, .. } = pending.count(1, progress) else { panic!("it must fail") };
-        found
+        let Verdict::Failed { failure, .. } = pending.count(1, progress) else { panic!("it must fail") };
+        Some(failure)
     }
 
     #[test]
     fn scripts_that_fail_alike_share_a_line() {
         let all = [
-            ("one", failure_of("a", "x")),
-            ("one", failure_of("b", "y")),
-            ("two", failure_of("c", "x")),
-            ("one", "n1 exited".to_owned()),
-            ("one", failure_of("d", "x")),
-            ("one", failure_of("e", "x")),
+            ("one", "first", failure_of("a", "x")),
+            ("one", "another step", failure_of("b", "y")),
+            ("two", "another clause", failure_of("c", "x")),
+            ("one", "n1 exited", None),
+            ("one", "n2 exited", None),
+            ("one", "second", failure_of("d", "x")),
+            ("one", "third", failure_of("e", "x")),
         ];
-        let mut expected = all[..4].to_vec();
+        let mut expected = Vec::from_iter(all[..5].iter().map(|it| (it.0, it.1.to_owned())));
         expected[0].1.push_str("; other scripts with that failure: 2 (d, e)");
-        assert_eq!(fold_findings(all.iter().map(|(clause, found)| (*clause, found.as_str()))), expected);
+        assert_eq!(fold_findings(all.iter().map(|it| (it.0, it.1, it.2.as_ref()))), expected);
     }
 
     #[test]

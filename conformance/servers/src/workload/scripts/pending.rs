@@ -1,5 +1,6 @@
 //! Turns a script's attempts into its verdict.
 
+use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use super::attempt::Progress;
@@ -23,9 +24,32 @@ pub(super) enum Verdict {
     /// It needs another attempt.
     Undecided,
     Failed {
-        found: String,
+        failure: ScriptFailure,
         stalls: bool,
     },
+}
+
+/// How an attempt ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::workload) struct ScriptFailure {
+    pub(in crate::workload) script: String,
+    attempt: usize,
+    stage: Stage,
+    /// The step, and what was found there.
+    found: String,
+}
+
+impl ScriptFailure {
+    pub(in crate::workload) fn is_like(&self, other: &Self) -> bool {
+        self.stage.words() == other.stage.words() && self.found == other.found
+    }
+}
+
+impl fmt::Display for ScriptFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { script, attempt, stage, found } = self;
+        write!(f, "in attempt {attempt} of the script {script}{}, {found}", stage.words())
+    }
 }
 
 /// A script that has not passed yet.
@@ -91,15 +115,14 @@ impl<S> Pending<S> {
                 format!("waited in vain for {}", progress.waits_for)
             }
         };
-        let found =
-            format!("in attempt {attempt} of the script {}{}, {found}", self.name, progress.stage.words());
+        let failure = ScriptFailure { script: self.name.clone(), attempt, stage, found };
         let stalls = self.waits_in_vain == WAITS_IN_VAIN;
         let repeats =
             stalls || is_violation(&self.wrong) || repeats_of_last(&self.disconnections) == ATTEMPTS_MAX;
         if progress.is_conclusive || repeats {
-            return Verdict::Failed { found, stalls };
+            return Verdict::Failed { failure, stalls };
         }
-        (self.last, self.lack, self.failed_in) = (Some(found), None, self.failed_in.max(stage));
+        (self.last, self.lack, self.failed_in) = (Some(failure.to_string()), None, self.failed_in.max(stage));
         self.suspects.extend(progress.suspects);
         Verdict::Undecided
     }
@@ -121,11 +144,6 @@ impl<S> Pending<S> {
             None => format!("a script never ran undisturbed: {last}"),
         }
     }
-}
-
-/// The script in the text of a [`Verdict::Failed`], and what follows its name.
-pub(super) fn split_script(found: &str) -> Option<(&str, &str)> {
-    found.strip_prefix("in attempt ")?.split_once(" of the script ")?.1.split_once(',')
 }
 
 /// Whether wrong responses at these steps, of which the last is new, are too many for chance.
