@@ -89,6 +89,14 @@ fn former_leader_does_not_acknowledge_a_retry_that_it_never_committed() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_follower_that_has_truncated_learns_the_high_watermark() {
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("conformance/kafka-rules/isr/stale-high-watermark.scenario");
+    contains(&ends(0, &["replay", utf8(&scenario), "--target", "reference-tcp"]), &["1 pass: holds"]);
+}
+
+#[test]
 fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw_alone() {
     let file = scratch("counterexample").join("figure-8.scenario");
     ends(1, &["check", "kraft", "--flaw", "A01", "--scenario", utf8(&file)]);
