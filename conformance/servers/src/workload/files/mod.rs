@@ -134,7 +134,7 @@ pub(super) fn zookeeper_snapshots(files: &dyn Files) -> Option<BTreeSet<u64>> {
 
 /// Writes these files into a new directory.
 #[cfg(test)]
-fn directory_with(files: &[(&str, &[u8])]) -> highwater_supervisor::Scratch {
+pub(super) fn directory_with(files: &[(&str, &[u8])]) -> highwater_supervisor::Scratch {
     let scratch = highwater_supervisor::Scratch::new("hw-files-").unwrap();
     for (name, bytes) in files {
         let path = scratch.path().join(name);

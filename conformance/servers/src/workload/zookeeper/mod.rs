@@ -10,6 +10,7 @@ mod connection;
 mod corruption;
 mod ending;
 mod errors;
+mod fatal_crashes;
 mod idle_watchers;
 mod limits;
 mod peers;
@@ -37,8 +38,7 @@ use tokio::time::{Instant, sleep};
 
 use super::message_rules::Cause;
 use super::recorder::lock;
-use super::{Completed, Context, Nemesis, Stop, Workload, early_end, files};
-use crate::log_names::zxid;
+use super::{Completed, Context, Nemesis, Stop, Workload, early_end};
 use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
@@ -314,19 +314,12 @@ impl Workload for ZooKeeper {
         }
     }
 
-    /// ZooKeeper 3.9.5 stores transactions of a new epoch before `currentEpoch`, and does not start without it.
     fn survives_crash(directory: &Path, change: FileChange, file: &Path) -> bool {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        // The epoch of the transactions that it may have stored by then.
-        let stored = match change {
-            FileChange::Create if name.starts_with("log.") || name.starts_with("currentEpoch.") => u64::MAX,
-            FileChange::BeforeRename if name == "currentEpoch" => u64::MAX,
-            FileChange::Rename if name.starts_with("snapshot.") => {
-                zxid(&name, "snapshot.").map_or(u64::MAX, |zxid| zxid >> 32)
-            }
-            _ => return true,
-        };
-        files::outdated_current_epoch(&directory.to_owned()).is_none_or(|current| stored <= current)
+        fatal_crashes::survives(
+            &directory.to_owned(),
+            change,
+            &file.file_name().unwrap_or_default().to_string_lossy(),
+        )
     }
 
     fn served_without(&self, lost: Node) -> Vec<String> {
