@@ -91,6 +91,22 @@ fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_taken_port_excuses_only_the_exit_that_it_may_have_caused() {
+    for (code, earlier, last) in [
+        (3, "true", "echo Address already in use; exit 1"),
+        (1, "true", "echo Address already in use; exit 139"),
+        (1, "echo Address already in use", "exit 1"),
+    ] {
+        let script = format!(
+            "mkdir {{{{dir}}}}/started 2> /dev/null || {{ {last}; }}; {earlier}; \
+            exec {{{{program}}}} broker {{{{dir}}}}/server.properties > /dev/null 2>&1"
+        );
+        contains(&on_one_broker(code, &scratch("home"), &script, &[]), &["exited unexpectedly"]);
+    }
+}
+
+#[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn broker_that_rewrites_a_file_in_place_is_killed_while_it_is_empty() {
     let home = scratch("home");

@@ -16,15 +16,17 @@ const ERROR_CHARS_MAX: usize = 300;
 const SEARCHED_MAX: u64 = 1 << 20;
 
 /// The last lines, after the last errors above them. Those count from the position `start`, where the current process began to write.
-pub(super) fn excerpt(log: &Path, start: u64) -> io::Result<Vec<String>> {
+/// So do the last lines if the log `is_appended` to. Any other may have been written anew, up to the same length.
+pub(super) fn excerpt(log: &Path, start: u64, is_appended: bool) -> io::Result<Vec<String>> {
     let file = File::open(log)?;
     let length = file.metadata()?.len();
-    let from = length.saturating_sub(SEARCHED_MAX);
+    // A log that is shorter than `start` has been begun anew.
+    let start = if start > length { 0 } else { start };
+    let from = length.saturating_sub(SEARCHED_MAX).max(if is_appended { start } else { 0 });
     let bytes = read_at(&file, from, SEARCHED_MAX)?;
     let bytes = bytes.trim_ascii_end();
     let (above, last) = bytes.split_at(start_of_last_lines(bytes));
-    // A log that is shorter than `start` has been begun anew.
-    let skipped = if start > length { 0 } else { start.saturating_sub(from) as usize };
+    let skipped = start.saturating_sub(from) as usize;
     let mut shown = last_errors(&String::from_utf8_lossy(above.get(skipped..).unwrap_or_default()));
     shown.extend(String::from_utf8_lossy(last).lines().map(|line| printable(line).collect()));
     Ok(shown)
@@ -94,7 +96,7 @@ mod tests {
         let folder = Scratch::new("hw-excerpt-").unwrap();
         let log = folder.path().join("n1.log");
         std::fs::write(&log, format!("{earlier}{lines}{}", "INFO closing\n".repeat(noise))).unwrap();
-        let all = excerpt(&log, earlier.len() as u64).unwrap();
+        let all = excerpt(&log, earlier.len() as u64, false).unwrap();
         let (cause, last) = all.split_at(all.len() - noise.min(LINES_MAX));
         assert!(last.iter().all(|line| line == "INFO closing"), "{all:?}");
         cause.join("|")
@@ -143,7 +145,16 @@ mod tests {
         let folder = Scratch::new("hw-excerpt-").unwrap();
         let log = folder.path().join("n1.log");
         std::fs::write(&log, format!("ERROR now\n{}", "INFO closing\n".repeat(LINES_MAX))).unwrap();
-        assert_eq!(excerpt(&log, 5000).unwrap()[0], "ERROR now");
+        assert_eq!(excerpt(&log, 5000, true).unwrap()[0], "ERROR now");
+    }
+
+    #[test]
+    fn last_lines_of_an_earlier_process_are_shown_only_if_the_log_may_be_new() {
+        let folder = Scratch::new("hw-excerpt-").unwrap();
+        let log = folder.path().join("n1.log");
+        std::fs::write(&log, "earlier\nnow\n").unwrap();
+        assert_eq!(excerpt(&log, 8, true).unwrap(), ["now"]);
+        assert_eq!(excerpt(&log, 8, false).unwrap(), ["earlier", "now"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the exit status of a node says about the cause.
+//! What the exit status and the log of a node say about the cause.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
@@ -33,6 +33,16 @@ impl From<ExitStatus> for Exit {
     }
 }
 
+/// Whether a message or log says that a port was in use. An id, a name or a lock can be in use too.
+pub(crate) fn tells_of_taken_port(text: &str) -> bool {
+    text.to_lowercase().lines().any(|line| {
+        let mut words = line.split(|it: char| !it.is_ascii_alphabetic());
+        line.contains("addrinuse")
+            || line.contains("address in use")
+            || line.contains("already in use") && words.any(|it| matches!(it, "address" | "port" | "bind"))
+    })
+}
+
 /// The nodes whose current processes may exit, because their disks have failed. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AllowedExits(Arc<Mutex<BTreeSet<i32>>>);
@@ -60,6 +70,22 @@ mod tests {
         ];
         for (node, cause) in all {
             assert_eq!([of(node), of(&format!("sh -c '{node}'; exit $?"))], [cause; 2], "{node}");
+        }
+    }
+
+    #[test]
+    fn only_a_port_counts_as_taken() {
+        for line in [
+            "java.net.BindException: Address already in use",
+            "listen tcp 127.0.0.1:9092: bind: address already in use",
+            "Os { code: 98, kind: AddrInUse }",
+            "Error: listen EADDRINUSE",
+            "Port 9092 is already in use",
+        ] {
+            assert!(tells_of_taken_port(line), "{line}");
+        }
+        for text in ["producer id 7 is already in use", "on port 9092\nthe transport's lock is already in use"] {
+            assert!(!tells_of_taken_port(text), "{text}");
         }
     }
 }

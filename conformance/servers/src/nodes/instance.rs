@@ -13,6 +13,7 @@ use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, Unflushed, tail};
 
 use super::excerpt::excerpt;
+use super::exit::tells_of_taken_port;
 use super::layout::label;
 use super::logs::read_at;
 use crate::Launch;
@@ -44,12 +45,6 @@ impl From<PlaceholderError> for io::Error {
     fn from(PlaceholderError { written, why }: PlaceholderError) -> Self {
         Self::other(format!("{written} {why}"))
     }
-}
-
-/// Whether a message or log says that a port was in use.
-pub(crate) fn tells_of_taken_port(text: &str) -> bool {
-    let text = text.to_lowercase();
-    text.contains("already in use") || text.contains("address in use") || text.contains("eaddrinuse")
 }
 
 impl Instance<'_> {
@@ -276,7 +271,8 @@ impl Instance<'_> {
     fn last_lines(&self) -> String {
         let mut shown = String::new();
         for (number, log) in self.all_logs().iter().enumerate() {
-            let lines = match excerpt(log, self.log_starts.get(number).copied().unwrap_or(0)) {
+            let start = self.log_starts.get(number).copied().unwrap_or(0);
+            let lines = match excerpt(log, start, *log == self.output()) {
                 Ok(lines) => lines,
                 Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
                 Err(error) => vec![format!("{} cannot be read: {error}", log.display())],

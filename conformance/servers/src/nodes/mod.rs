@@ -32,10 +32,9 @@ use crate::launch::{CLIENT, CONTROLLER};
 use crate::power_loss::Lost;
 use crate::{Launch, Place};
 use cuts::Cuts;
-pub(crate) use exit::{AllowedExits, Exit};
+pub(crate) use exit::{AllowedExits, Exit, tells_of_taken_port};
 pub(crate) use footprint::Footprint;
 use instance::Instance;
-pub(crate) use instance::tells_of_taken_port;
 pub(crate) use logs::Logs;
 use spinning::SpinWatch;
 

@@ -459,7 +459,7 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
             Err(targets::Fault::Broken(why))
                 if why.contains("exited unexpectedly")
                     && self.exit() != Some(Exit::Killed)
-                    && !tells_of_taken_port(&why) =>
+                    && (self.exit() == Some(Exit::Crashed) || !tells_of_taken_port(&why)) =>
             {
                 return Err(Stop::Violated(KEEPS_RUNNING, why));
             }
