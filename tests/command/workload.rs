@@ -138,6 +138,31 @@ fn slow_broker_that_hangs_after_a_kill_ends_the_run_and_is_not_left_running() {
     assert!(!Path::new("/proc").join(pid.trim()).exists());
 }
 
+/// With this, no member can join a classic group.
+const BROKEN_GROUPS: &str = "--override group.min.session.timeout.ms=900000";
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_accepted_wait_for_some_clients_leaves_the_last_reads_to_the_others() {
+    let home = scratch("home");
+    let script = format!(
+        "mkdir {{{{dir}}}}/started 2> /dev/null || set -- {BROKEN_GROUPS}; rm -f {{{{data}}}}/idle-*/0*
+        exec {{{{program}}}} broker {{{{dir}}}}/server.properties \"$@\""
+    );
+    let flags = ["--except", "clients/recovery/1", "--sequence", "outage"];
+    contains(&on_one_broker(1, &home, &script, &flags), &["--except clients/recovery/1: "]);
+    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
+    assert!(history.contains(r#""recovered""#), "the last reads were left out");
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_never_serves_a_client_fails() {
+    let script = format!("exec {{{{program}}}} broker {{{{dir}}}}/server.properties {BROKEN_GROUPS}");
+    let printed = on_one_broker(1, &scratch("home"), &script, &[]);
+    contains(&printed, &["clients/recovery/7", "never served", "INVALID_SESSION_TIMEOUT"]);
+}
+
 #[test]
 fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
     prints(

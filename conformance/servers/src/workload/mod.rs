@@ -104,6 +104,7 @@ type Requirement = (&'static str, &'static str);
 const RECOVERS: Requirement =
     ("clients/recovery/1", "that the cluster serves again once all faults have ended");
 const SERVES: Requirement = ("clients/recovery/7", "that a new cluster without faults serves its clients");
+const NEVER_SERVED: &str = "a client was never served, even without faults";
 const KEEPS_RUNNING: Requirement = ("clients/recovery/2", "that a node exits only when told to");
 const FAILS_OVER: Requirement = ("clients/recovery/3", "that the other nodes take over");
 const DROPS_FOLLOWER: Requirement =

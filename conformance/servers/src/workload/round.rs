@@ -21,7 +21,9 @@ use super::sequences::Turns;
 use super::servers::Servers;
 use super::shape::{Shape, draw};
 use super::status::Violated;
-use super::{Clusters, Context, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule};
+use super::{
+    Clusters, Context, NEVER_SERVED, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule,
+};
 use crate::ensemble::wait_for_leader;
 use crate::launch::file::Method;
 use crate::launch::{CLIENT, CONTROLLER};
@@ -183,8 +185,10 @@ pub(super) fn play<W: Workload>(
     let (mut inconclusive, mut was_overloaded) = (None, false);
     match runtime.block_on(drive::<W>(context, &mut nemesis, rng, round)) {
         Err(Stop::Violated(requirement, found)) => {
+            let has_faults = recorder.so_far().iter().any(|one| one.op.as_fault().is_some());
             statuses.leave_out_rest(requirement.0);
-            statuses.violate(requirement, found);
+            statuses
+                .violate(requirement, if has_faults { found } else { format!("before any fault, {found}") });
         }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
         Err(Stop::Overloaded(why)) => (inconclusive, was_overloaded) = (Some(why), true),
@@ -250,7 +254,7 @@ async fn drive<W: Workload>(
     };
     let workload = W::start(context.clone(), rng.fork(), nemesis).await.map_err(before_faults)?;
     nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
-    nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
+    nemesis.wait_for(WARM_UP, async || statuses.never_served().is_empty()).await?;
 
     nemesis.show("the first faults");
     let began = Instant::now();
@@ -265,15 +269,10 @@ async fn drive<W: Workload>(
 
     nemesis.show("recovery and the last reads");
     workload.await_health(nemesis).await?;
-    let since = Instant::now();
-    nemesis
-        .until("all clients to be served again", async || statuses.stalled_since(since).map_or(Ok(()), Err))
-        .await?;
-    let never_served = statuses.never_served();
+    nemesis.await_service_since(Instant::now()).await?;
+    let never_served = statuses.never_served().into_values().next();
     workload.finish(nemesis).await?;
-    never_served.map_or(Ok(()), |client| {
-        Err(Stop::Inconclusive(format!("a client was never served, even without faults. {client}")))
-    })
+    never_served.map_or(Ok(()), |client| Err(Stop::Inconclusive(format!("{NEVER_SERVED}. {client}"))))
 }
 
 async fn simulate_cluster<W: Workload>(

@@ -51,7 +51,7 @@ pub(super) async fn run<W: Workload>(
     context: &Context<W::Op>,
     rng: Rng,
     Round { turns, extension, sequences, .. }: Round<'_>,
-    end: Instant,
+    mut end: Instant,
 ) -> Result<(), Stop> {
     let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
     let mut possible = possible::<W>(nemesis, statuses);
@@ -63,8 +63,8 @@ pub(super) async fn run<W: Workload>(
     let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
     let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));
     let mut schedule = Schedule { workload, nemesis, statuses, rng, turns };
-    let end_of = |draws: &Draws<'_>| if draws.has_drawn_all() { end } else { end + extension };
-    while let Some(left) = Some(end_of(&draws) - Instant::now()).filter(|left| !left.is_zero()) {
+    let extension_of = |draws: &Draws<'_>| if draws.has_drawn_all() { Duration::ZERO } else { extension };
+    while let Some(left) = Some(end + extension_of(&draws) - Instant::now()).filter(|left| !left.is_zero()) {
         if let Some(sequence) = draws.next(&mut schedule.rng) {
             let name = possible.iter().find(|it| it.0 == sequence).map_or("", |it| it.1);
             schedule.nemesis.show(&format!("{name}, at most {} s of faults left", left.as_secs()));
@@ -93,13 +93,7 @@ pub(super) async fn run<W: Workload>(
             schedule.await_health().await?;
             workload.await_progress(schedule.nemesis).await?;
             // The next fault could free a client that is stuck.
-            let since = Instant::now() - STALLED;
-            schedule
-                .nemesis
-                .until("all clients to be served again", async || {
-                    statuses.stalled_since(since).map_or(Ok(()), Err)
-                })
-                .await?;
+            end += schedule.nemesis.await_service_since(Instant::now() - STALLED).await?;
             workload.use_recovery(schedule.nemesis).await?;
             // A node that has just caught up may lead again, with whatever the fault left in its memory.
             if schedule.rng.bool() {
@@ -111,6 +105,11 @@ pub(super) async fn run<W: Workload>(
     }
     for (_, name, _) in possible {
         statuses.record_sequence(name, Some(Reason::NotDrawn));
+    }
+    // Some clients begin nothing new after `end_faults`. Someone else's cluster may refuse a client on purpose.
+    if !context.is_shared && !statuses.never_served().is_empty() {
+        schedule.await_health().await?;
+        schedule.nemesis.await_first_service().await?;
     }
     workload.end_faults();
     Ok(())

@@ -66,6 +66,12 @@ impl Statuses {
         lock(&self.0).clients.remove(client);
     }
 
+    /// Like [`Self::exempt`], and no later step relies on what the client does.
+    pub(super) fn give_up(&self, client: &str) {
+        self.exempt(client);
+        lock(&self.0).served.remove(client);
+    }
+
     pub(super) fn succeeded(&self, client: &str) {
         let mut shared = lock(&self.0);
         let Some(status) = shared.clients.get_mut(client) else { return };
@@ -160,25 +166,26 @@ impl Statuses {
         lock(&self.0).panic.clone()
     }
 
-    /// Describes the first client that has succeeded before this time, but not since.
-    pub(super) fn stalled_since(&self, time: Instant) -> Option<String> {
-        self.first(|_, succeeded| succeeded.is_some_and(|last| last < time))
+    /// Describes each client that has succeeded before this time, but not since.
+    pub(super) fn stalled_since(&self, time: Instant) -> BTreeMap<String, String> {
+        self.describe(|succeeded| succeeded.is_some_and(|last| last < time))
     }
 
-    /// Like [`Self::stalled_since`], for some clients.
+    /// The first of [`Self::stalled_since`] among some clients.
     pub(super) fn stalled_among(&self, clients: &[String], time: Instant) -> Option<String> {
-        self.first(|client, succeeded| clients.contains(client) && succeeded.is_some_and(|last| last < time))
+        self.stalled_since(time).into_iter().find(|(client, _)| clients.contains(client)).map(|it| it.1)
     }
 
-    /// Describes the first client that has never succeeded.
-    pub(super) fn never_served(&self) -> Option<String> {
-        self.first(|_, succeeded| succeeded.is_none())
+    /// Describes each client that has never succeeded.
+    pub(super) fn never_served(&self) -> BTreeMap<String, String> {
+        self.describe(|succeeded| succeeded.is_none())
     }
 
-    fn first(&self, is_so: impl Fn(&String, Option<Instant>) -> bool) -> Option<String> {
+    fn describe(&self, is_so: impl Fn(Option<Instant>) -> bool) -> BTreeMap<String, String> {
         let shared = lock(&self.0);
-        let (client, status) =
-            shared.clients.iter().find(|(client, status)| is_so(client, status.succeeded))?;
-        Some(format!("{client}: {}", status.error.as_deref().unwrap_or("no response")))
+        let chosen = shared.clients.iter().filter(|(_, status)| is_so(status.succeeded));
+        BTreeMap::from_iter(chosen.map(|(client, status)| {
+            (client.clone(), format!("{client}: {}", status.error.as_deref().unwrap_or("no response")))
+        }))
     }
 }

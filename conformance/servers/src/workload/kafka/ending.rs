@@ -56,7 +56,8 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     strict_offsets::end(&ending.kafka, ending.nemesis).await?;
     reassignments::finish(&ending.kafka, ending.nemesis).await?;
     ending.kafka.move_leaders().await;
-    settling::run(&ending.kafka, ending.nemesis).await?;
+    let settled = settling::run(&ending.kafka, ending.nemesis).await;
+    ending.nemesis.unless_accepted("the groups' last rebalances", settled)?;
     ending.kafka.writers.values().for_each(tokio::task::AbortHandle::abort);
     ending
         .kafka
@@ -69,10 +70,13 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
     ending.kafka.await_health(ending.nemesis).await?;
     ending.add_temporary_topics();
     ending.nemesis.recovered();
-    ending.read_in_sessions().await?;
+    let read = ending.read_in_sessions().await;
+    ending.nemesis.unless_accepted("the last fetch sessions", read)?;
     ending.write_last_records().await?;
-    ending.commit_last_transaction().await?;
-    ending.delete_topic_with_offsets().await?;
+    let committed = ending.commit_last_transaction().await;
+    ending.nemesis.unless_accepted("the last transaction", committed)?;
+    let deleted = ending.delete_topic_with_offsets().await;
+    ending.nemesis.unless_accepted("the deletion of a topic with offsets", deleted)?;
     ending.read_from_leaders().await?;
     ending.read_from_followers().await?;
     for node in ending.client.nodes() {
@@ -181,7 +185,8 @@ impl Ending<'_, '_> {
         }
         let Some((node, fetch)) = waiting else { return Ok(()) };
         let what = format!("n{node} to respond to a fetch from offset {end} of {first}");
-        self.await_fetch(&what, fetch).await
+        let woken = self.await_fetch(&what, fetch).await;
+        self.nemesis.unless_accepted("the wait at the end of a log", woken)
     }
 
     /// A `read_committed` consumer that waits at an open transaction must wake up when it ends.

@@ -1,5 +1,6 @@
 //! Injects faults, records them, and waits for the cluster while it watches the nodes.
 
+mod clients;
 mod disks;
 
 use std::collections::BTreeSet;

@@ -241,7 +241,8 @@ impl ZooKeeper {
         let all = nemesis.all();
         // Restarts would repair what is wrong only in a server's memory.
         let znodes = self.read_trees(nemesis, &all).await?;
-        self.await_expiry(nemesis, znodes).await?;
+        let expired = self.await_expiry(nemesis, znodes).await;
+        nemesis.unless_accepted("the wait for sessions to expire", expired)?;
         if !self.context.is_shared {
             let taken = self.await_snapshots(nemesis, NEW_SNAPSHOTS).await?;
             self.context.statuses.record_sequence("new-snapshots", taken.err());
@@ -254,7 +255,8 @@ impl ZooKeeper {
             let synced = self.sync_behind_backlog(nemesis).await?;
             self.context.statuses.record_sequence("sync-behind-backlog", synced.err());
             self.commit_bursts(nemesis).await?;
-            self.notify_idle_watchers(nemesis).await?;
+            let notified = self.notify_idle_watchers(nemesis).await;
+            nemesis.unless_accepted("the events for idle watchers", notified)?;
         }
 
         // Each leader must keep this session and its znode, and each server must delete the znode with the session.
