@@ -42,7 +42,7 @@ impl Replay<'_, '_> {
     /// Reports a mismatch with a field whose value is certain.
     fn contradicts(&mut self, kind: Mismatch, path: PathId, field: usize, claim: &str) {
         let known = self.znodes[path].existing.as_ref().and_then(|existing| existing.certain(field));
-        let by = known.map(|known| format!(", but not after {}", self.source(known.by as usize)));
+        let by = known.map(|known| format!(", but {} showed otherwise", self.source(known.by as usize)));
         let found = format!("{} {claim}{}", self.index.paths[path].name, by.unwrap_or_default());
         self.report(kind, path, known, &found);
     }
