@@ -164,6 +164,32 @@ fn slow_broker_that_never_serves_a_client_fails() {
 }
 
 #[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_server_that_differs_from_zookeeper_harmlessly_holds() {
+    let home = scratch("home");
+    fs::write(home.join("unlike.py"), include_str!("../zookeeper/unlike.py")).expect("a proxy");
+    let both = "command = '''python3 unlike.py {{host}} {{port.client}} {{port.own}} &
+        exec {{program}} coordination {{dir}}/zoo.cfg'''";
+    let file = COORDINATION
+        .replace("clientPort={{port.client}}", "clientPort={{port.own}}")
+        .replace(r#"ports = ["client","#, r#"ports = ["client", "own","#)
+        .replace(r#"command = ["{{program}}", "coordination", "{{dir}}/zoo.cfg"]"#, both)
+        .replace("power_loss", "#")
+        .replace("transient_disk_errors", "#");
+    let run = |top: &str, file: &str| {
+        fs::write(home.join("mine.toml"), format!("{top}\nfaults = ['kill', 'pause', 'cut']\n{file}"))
+            .expect("a launch file");
+        let line = "conformance --target launch:mine.toml ZB-01 workload --threads 1 --workload-time 10s";
+        text(&command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs"))
+    };
+    let impatient = file.replace("[node]", "[node]\nready_timeout = '15s'");
+    contains(&run("", &impatient), &["add `srvr = false` to mine.toml"]);
+    let printed = run("srvr = false", &file);
+    contains(&printed, &["need `srvr`", "aiming faults at the leader", "1 pass, 1 skip"]);
+    contains(&printed, &["ACLs (auth: Unimplemented)", "the zxids of rejected writes"]);
+}
+
+#[test]
 fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
     prints(
         2,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_conformance_suite::report::first_line;
 use highwater_conformance_suite::targets::Fault;
 
-use crate::ensemble::{runtime, wait_for_leader};
+use crate::ensemble::{runtime, wait_for_service};
 use crate::machine::CORES;
 use crate::nodes::{Footprint, Nodes};
 use crate::ready::wait_for_brokers;
@@ -74,7 +74,7 @@ impl Starter {
     pub(crate) fn wait_until_ready(&self, nodes: &mut Nodes) -> Result<(), Fault> {
         let runtime = runtime()?;
         if self.launch.is_ensemble() {
-            wait_for_leader(&runtime, nodes).map(drop)
+            wait_for_service(&runtime, nodes)
         } else {
             wait_for_brokers(&runtime, &mut Wire::new(&nodes.places()), nodes)
         }

@@ -71,6 +71,9 @@ fn stream(index: &Index<'_>, lines: &[usize]) -> Option<Vec<usize>> {
         let entry = &index.entries[at];
         match &index.lines[at].op {
             Op::Event(event) => stream.push((event.after?, true, at)),
+            // Some servers give these no zxid, and they set no watch.
+            Op::Ping(_) if entry.zxid.is_none() => {}
+            op if op.is_write() && entry.status != Status::Done && entry.zxid.is_none() => {}
             op if op.header().is_some() && entry.is_answered() => {
                 stream.push((entry.zxid.and(entry.xid)?, false, at))
             }

@@ -12,13 +12,14 @@
 mod burst;
 mod client;
 mod line;
+mod ready;
 mod server;
 mod system;
 mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use highwater_conformance_suite::scenario::{Member, Role, ScenarioKind};
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
@@ -31,13 +32,16 @@ use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
+use ready::serve;
+pub(crate) use ready::wait_for_service;
 use server::Server;
 use system::{Ensemble, ReusableNodes};
 
 /// The polling interval.
 const LOOK: Duration = Duration::from_millis(30);
-/// How many times to depose the leader to get the last server to lead.
-const ATTEMPTS: usize = 9;
+
+/// Why servers that do not tell their roles get no scenarios.
+const NEEDS_SRVR: &str = "cases and searches need `srvr`, which tells them the leader";
 
 /// Starts ensembles of a product on this machine: `launch:FILE`, `coordination-tcp` and `zookeeper-real`.
 pub struct StartedEnsemble {
@@ -166,6 +170,9 @@ impl Builder for StartedEnsemble {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
+        if !self.starter.launch.has_srvr() {
+            return Err(Fault::Unsupported(NEEDS_SRVR.to_owned()));
+        }
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();
         ids.sort_unstable();
         let (clients, config) = ClientSettings::split(setup)?;
@@ -182,30 +189,42 @@ impl Builder for StartedEnsemble {
 /// name, and the other servers are named in the order given.
 pub struct ReachedEnsemble {
     addresses: Vec<String>,
+    has_srvr: bool,
 }
 
 impl ReachedEnsemble {
-    /// Finds the leader among these comma-separated `HOST:PORT` addresses.
+    /// Finds the leader among these comma-separated `HOST:PORT` addresses. Servers that open sessions, and of which none
+    /// tells its role, get only the workload.
     ///
     /// # Errors
     /// If a server does not respond, or none leads. The message gives the addresses and the cause.
     pub fn new(places: &str) -> Result<Self, Fault> {
         let runtime = runtime()?;
-        let mut others = Vec::new();
-        let mut leader = None;
+        let (mut addresses, mut leader, mut without_srvr) = (Vec::new(), None, 0);
         for address in places.split(',').filter(|place| !place.is_empty()) {
-            match runtime.block_on(Server::new(address.to_owned()).view())? {
-                Some(view) if view.role == Role::Leader => leader = Some(address.to_owned()),
-                Some(_) => others.push(address.to_owned()),
+            let server = Server::new(address.to_owned());
+            let role = || Ok::<_, Fault>(runtime.block_on(server.view())?.map(|view| view.role));
+            let mut found = role()?;
+            // It may have begun to serve just now.
+            if matches!(found, None | Some(Role::Unattached)) && runtime.block_on(server.opens_sessions()) {
+                found = role()?.or(Some(Role::Unattached));
+                without_srvr += usize::from(found == Some(Role::Unattached));
+            }
+            match found {
+                Some(Role::Leader) => leader = Some(address.to_owned()),
+                Some(_) => addresses.push(address.to_owned()),
                 None => {
                     let advice = "is a server running there, and does it respond to srvr?";
                     return Err(Fault::Broken(format!("{address}: found no response; {advice}")));
                 }
             }
         }
-        let none = || Fault::Broken(format!("{places}: found no leader among them; list all servers"));
-        others.push(leader.ok_or_else(none)?);
-        Ok(Self { addresses: others })
+        let has_srvr = leader.is_some();
+        if !has_srvr && (addresses.is_empty() || without_srvr < addresses.len()) {
+            return Err(Fault::Broken(format!("{places}: found no leader among them; list all servers")));
+        }
+        addresses.extend(leader);
+        Ok(Self { addresses, has_srvr })
     }
 }
 
@@ -228,6 +247,9 @@ impl Builder for ReachedEnsemble {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
+        if !self.has_srvr {
+            return Err(Fault::Unsupported(NEEDS_SRVR.to_owned()));
+        }
         let (requested, found) = (setup.ensemble.len(), self.addresses.len());
         if requested != found {
             return Err(Fault::Unsupported(format!("{requested} servers: the service has {found}")));
@@ -267,64 +289,4 @@ pub(crate) fn runtime() -> Result<Runtime, Fault> {
 fn addresses(nodes: &Nodes) -> BTreeMap<Member, String> {
     let place = |(id, place): (&i32, &Place)| Some((Member(u8::try_from(*id).ok()?), place.broker_address()));
     nodes.places().iter().filter_map(place).collect()
-}
-
-/// Waits until all servers serve and the last one leads. Any other leader is restarted until then, since
-/// among servers with the same history the last one wins.
-fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
-    let last = nodes.places().keys().next_back().copied().unwrap_or(1);
-    for _ in 0..ATTEMPTS {
-        let leader = wait_for_leader(runtime, nodes)?;
-        if leader == last {
-            return Ok(());
-        }
-        // In an epoch without transactions, ZooKeeper 3.4 gives its followers different zxids, and the last
-        // one may lose forever. Opening a session is a transaction. If that fails, the next attempt tries
-        // again.
-        let mut session = addresses(nodes).pop_last().map(|(_, address)| Server::new(address));
-        session.iter_mut().for_each(|server| drop(runtime.block_on(server.znode("", "/"))));
-        nodes.kill(leader)?;
-        wait_for_leader(runtime, nodes)?;
-        nodes.start(leader)?;
-    }
-    Err(Fault::Broken(format!("n{last} does not become the leader, although it is the last server")))
-}
-
-/// Waits until all running servers serve, and returns the leader.
-pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
-    let deadline = Instant::now() + nodes.ready_timeout();
-    loop {
-        nodes.check()?;
-        let (mut leaders, mut missing) = (Vec::new(), Vec::new());
-        for (node, address) in addresses(nodes) {
-            let id = i32::from(node.0);
-            if !nodes.is_awake(id) {
-                continue;
-            }
-            match runtime.block_on(Server::new(address).view())?.map(|view| view.role) {
-                Some(Role::Leader) => leaders.push(id),
-                Some(Role::Follower) => {}
-                Some(Role::Observer) if nodes.non_voters().contains(&id) => {}
-                _ => missing.push(id),
-            }
-        }
-        let (id, why) = match (leaders.as_slice(), missing.first()) {
-            ([leader], None) => return Ok(*leader),
-            (_, Some(id)) => (*id, "its response to srvr shows neither `Mode: leader` nor `Mode: follower`"),
-            ([.., id], None) => {
-                (*id, "it leads, and so does another server. Give each the list of all servers")
-            }
-            ([], None) => {
-                (nodes.places().into_keys().next().unwrap_or(1), "no response to srvr shows `Mode: leader`")
-            }
-        };
-        if Instant::now() >= deadline {
-            // The workload reports an observer that cannot join a working quorum (clients/recovery/7).
-            return match leaders[..] {
-                [leader] if missing.iter().all(|id| nodes.non_voters().contains(id)) => Ok(leader),
-                _ => Err(nodes.never_ready(id, why)),
-            };
-        }
-        std::thread::sleep(LOOK);
-    }
 }

@@ -40,6 +40,12 @@ impl Server {
         }
     }
 
+    /// Whether it serves clients, whatever it says to `srvr`.
+    pub(crate) async fn opens_sessions(&self) -> bool {
+        let connector = Session::connector().with_session_timeout(SESSION).with_fail_eagerly();
+        matches!(tokio::time::timeout(RESPONSE_TIMEOUT, connector.connect(&self.address)).await, Ok(Ok(_)))
+    }
+
     /// Returns its copy of a znode under `root`.
     pub(crate) async fn znode(&mut self, root: &str, path: &str) -> Result<Option<Znode>, Fault> {
         let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.read(root, path)).await;

@@ -71,6 +71,12 @@ fn cluster(launch: &Launch) -> Result<(), String> {
             file.topic_prefix
         ));
     }
+    if file.srvr.is_some() && !launch.is_ensemble() {
+        return Err(
+            r#"srvr: only ZooKeeper's servers have it; remove the key, or add protocol = "zookeeper""#
+                .to_owned(),
+        );
+    }
     if launch.node.name.is_some() {
         return Err(
             "node.name: only services have names; the product's `name` stands above [node]".to_owned()

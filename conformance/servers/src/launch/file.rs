@@ -20,6 +20,7 @@ pub(crate) struct File {
     pub(crate) protocol: Protocol,
     pub(crate) nodes: Option<Sizes>,
     pub(crate) single_process: bool,
+    pub(crate) srvr: Option<bool>,
     pub(crate) faults: Option<Vec<Injected>>,
     pub(crate) transient_disk_errors: Option<bool>,
     pub(crate) power_loss: Option<PowerLoss>,

@@ -144,6 +144,11 @@ impl Launch {
         lines().any(|line| line == "dataDir={{data}}") && !lines().any(|line| line.starts_with("dataLogDir"))
     }
 
+    /// Whether ZooKeeper's servers tell their roles.
+    pub(crate) fn has_srvr(&self) -> bool {
+        self.file.srvr.unwrap_or(true)
+    }
+
     /// Whether a ZooKeeper server can be an observer.
     pub(crate) fn has_observers(&self) -> bool {
         self.is_ensemble() && self.uses("server.role")

@@ -84,7 +84,9 @@ mod tests {
         ] {
             assert!(tells_of_taken_port(line), "{line}");
         }
-        for text in ["producer id 7 is already in use", "on port 9092\nthe transport's lock is already in use"] {
+        for text in
+            ["producer id 7 is already in use", "on port 9092\nthe transport's lock is already in use"]
+        {
             assert!(!tells_of_taken_port(text), "{text}");
         }
     }

@@ -346,6 +346,11 @@ impl Nodes {
         })
     }
 
+    /// The launch file that they were started with.
+    pub(crate) fn file(&self) -> &Launch {
+        &self.launch
+    }
+
     /// The error for a node that fails the protocol-level readiness check.
     pub(crate) fn never_ready(&self, id: i32, why: &str) -> Fault {
         let who = self.server_of(id);

@@ -175,6 +175,9 @@ struct Context<T> {
     has_voter_changes: bool,
     /// Whether the coordinators' topics need all their replicas during the faults.
     has_strict_coordinators: bool,
+    /// Whether the servers are known to make each rejected write a transaction, as ZooKeeper does. If not, the history gets no zxids
+    /// of rejected writes, nor of pings, whose zxids clients ignore.
+    has_exact_zxids: bool,
     /// The real clusters of a run share it.
     crash_points: crash_points::Played,
     /// Whether real clusters run one at a time.

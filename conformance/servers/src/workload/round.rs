@@ -24,7 +24,7 @@ use super::status::Violated;
 use super::{
     Clusters, Context, NEVER_SERVED, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule,
 };
-use crate::ensemble::wait_for_leader;
+use crate::ensemble::wait_for_service;
 use crate::launch::file::Method;
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::nodes::{Logs, Nodes, Plan};
@@ -169,6 +169,7 @@ pub(super) fn play<W: Workload>(
         has_voter_changes: round.seed % 3 == 1,
         // These clusters have three or more nodes.
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
+        has_exact_zxids: false,
         crash_points: round.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default(),
         is_alone: round.is_alone,
         slowdown: if round.is_alone { 2 } else { 1 },
@@ -340,7 +341,7 @@ fn launch_cluster<W: Workload>(
 fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
     let (places, mut ids) = (nodes.places(), BTreeMap::new());
     if launch.is_ensemble() {
-        wait_for_leader(runtime, &mut nodes)?;
+        wait_for_service(runtime, &mut nodes)?;
     } else {
         let mut wire = Wire::new(&places);
         wait_for_brokers(runtime, &mut wire, &mut nodes)?;

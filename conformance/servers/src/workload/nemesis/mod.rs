@@ -132,6 +132,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.launched().map(|nodes| nodes.open_logs()).unwrap_or_default()
     }
 
+    /// Whether the launch file, if there is one, lets the suite send `srvr`.
+    pub(super) fn may_send_srvr(&mut self) -> bool {
+        self.launched().is_none_or(|nodes| nodes.file().has_srvr())
+    }
+
     fn exit(&mut self) -> Option<Exit> {
         self.launched()?.exit
     }

@@ -60,7 +60,7 @@ impl Client {
         is_ending: Arc<AtomicBool>,
     ) -> Self {
         let mut session = Session::new(context, name, LONG);
-        if matches!(role, Role::Writer(_) | Role::Mover) {
+        if layout.has_acls && matches!(role, Role::Writer(_) | Role::Mover) {
             session.user = rng.choice([None, Some("alice"), Some("alice"), Some("bob")]).flatten();
         }
         Self {

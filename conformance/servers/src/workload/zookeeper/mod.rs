@@ -22,6 +22,7 @@ mod scripts;
 mod session;
 mod settings;
 mod snapshots;
+mod support;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,12 +44,10 @@ use clients::{Client, Role};
 use connection::Report;
 use requests::{Layout, Requests};
 use session::{Reply, Session};
+use support::Support;
 
 /// How often each server is asked whether it leads.
 const POLL: Duration = Duration::from_millis(100);
-
-/// What a server is taken for if it does not say its version.
-const OLDEST: (u32, u32) = (3, 4);
 
 /// The timeout of the session that lasts through the restarts at the end.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -113,6 +112,16 @@ async fn monitor(context: Context<Op>, node: Node, leaders: Leaders) {
         before = zxid;
         sleep(POLL * context.slowdown).await;
     }
+}
+
+/// Opening a session is a write, so only a server that has caught up with a quorum can do it.
+async fn open_sessions(context: &Context<Op>) -> Result<(), String> {
+    for node in context.nodes() {
+        let mut session = Session::new(context, &format!("health{node}-{}", context.recorder.now()), TIMEOUT);
+        session.call_on(node, vec![requests::sync()]).await?;
+        session.close().await;
+    }
+    Ok(())
 }
 
 /// An earlier attempt may have created some of the znodes.
@@ -219,25 +228,13 @@ impl Workload for ZooKeeper {
         // All kills or none: ZooKeeper never flushes what it finds in its log after a kill.
         nemesis.set_power_losses(context.seed % 4 != 2);
         let nodes = context.nodes();
-        let mut session = Session::new(&context, "main", TIMEOUT);
-        session.user = Some("alice");
-        nemesis.until("a session", async || session.connect(nodes[0]).await).await?;
-        let mut releases = Vec::new();
-        for address in context.addresses.values() {
-            releases.extend(Report::of(address).await.map(|report| report.release.unwrap_or(OLDEST)));
-        }
-        let release = releases.iter().copied().min().unwrap_or(OLDEST);
-        for (since, what) in [
-            ((3, 5), "create2, containers and removing watches"),
-            ((3, 6), "persistent watches and multi-reads"),
-        ] {
-            if release < since {
-                context.statuses.leave_out(format!(
-                    "{what}, since the servers do not report {}.{} or later",
-                    since.0, since.1
-                ));
-            }
-        }
+        let Support { release, has_reports, has_acls } = support::find(&context, nemesis).await?;
+        let open = |context: &Context<Op>, client| {
+            let mut session = Session::new(context, client, TIMEOUT);
+            session.user = has_acls.then_some("alice");
+            session
+        };
+        let mut session = open(&context, "setup");
         // Without this line, the checks would take every server for a follower until the first leader is recorded.
         let unknown = context.recorder.begin("monitor", None, Op::Leader(Leader::default()));
         unknown.end(Outcome::Unknown, None, |_| {});
@@ -245,6 +242,7 @@ impl Workload for ZooKeeper {
             root: format!("/{}workload", context.prefix),
             release,
             has_ttl: release >= (3, 6) && context.settings.contains_key("extendedTypesEnabled"),
+            has_acls,
             owns_top: !context.is_shared,
             ballast: if context.is_shared { 2 } else { rng.choice([1, 8, 16, 32]).unwrap_or(1) },
         };
@@ -259,11 +257,16 @@ impl Workload for ZooKeeper {
         };
         nemesis.until(&format!("the znodes under {}", layout.root), create).await?;
         session.close().await;
+        let has_exact_zxids = support::has_exact_zxids(&context, &layout, nemesis).await?;
+        let context = Context { has_exact_zxids, ..context };
+        let session = open(&context, "main");
 
         let (leaders, is_ending) = (Leaders::default(), Arc::new(AtomicBool::new(false)));
         let mut roles = Vec::new();
         for &node in &nodes {
-            tokio::spawn(monitor(context.clone(), node, Arc::clone(&leaders)));
+            if has_reports {
+                tokio::spawn(monitor(context.clone(), node, Arc::clone(&leaders)));
+            }
             roles.extend([
                 (format!("reader{node}a"), Role::Reader(node)),
                 (format!("reader{node}b"), Role::Reader(node)),
@@ -285,15 +288,7 @@ impl Workload for ZooKeeper {
             context.statuses.spawn(&name, client.run())
         };
         let clients = roles.into_iter().map(spawn).collect();
-        Ok(Self {
-            context,
-            session,
-            requests,
-            leaders,
-            has_reports: !releases.is_empty(),
-            is_ending,
-            clients,
-        })
+        Ok(Self { context, session, requests, leaders, has_reports, is_ending, clients })
     }
 
     fn leaders(&self) -> BTreeMap<String, Node> {
@@ -302,13 +297,16 @@ impl Workload for ZooKeeper {
     }
 
     async fn health(&self) -> Result<(), String> {
+        if !self.has_reports {
+            return open_sessions(&self.context).await;
+        }
         let mut reports = Vec::new();
-        for (node, address) in self.context.addresses.iter().filter(|_| self.has_reports) {
+        for (node, address) in self.context.addresses.iter() {
             reports.push(Report::of(address).await.map_err(|why| format!("n{node} {why}"))?);
         }
         // Someone else's ensemble may have more servers.
         let leaders = reports.iter().filter(|report| report.is_leader).count();
-        match leaders == 1 || self.context.is_shared || !self.has_reports {
+        match leaders == 1 || self.context.is_shared {
             true => Ok(()),
             false => Err(format!("{leaders} servers lead")),
         }

@@ -48,6 +48,8 @@ pub(super) struct Layout {
     /// The oldest major and minor version among the servers.
     pub(super) release: (u32, u32),
     pub(super) has_ttl: bool,
+    /// Without them no client authenticates, and every znode is open.
+    pub(super) has_acls: bool,
     /// Whether no one else uses the servers, so that the history has all children of `/`.
     pub(super) owns_top: bool,
     pub(super) ballast: usize,
@@ -140,7 +142,8 @@ impl Requests {
         for number in 0..self.layout.ballast {
             calls.push(Call { size: Some(BALLAST_BYTES), ..self.creation(self.large(number)) });
         }
-        for (number, acl) in OPEN_ACLS.iter().chain(&ACLS).enumerate() {
+        let has_acls = self.layout.has_acls;
+        for (number, acl) in OPEN_ACLS.iter().chain(&ACLS).enumerate().filter(|_| has_acls) {
             let path = self.path(&format!("acls/{number}"));
             calls.push(Call { acl: Some((*acl).to_owned()), ..self.creation(path) });
         }
@@ -244,6 +247,7 @@ impl Requests {
             5..9 => Op::Create(Call { ephemeral: self.one_in(4), ..self.creation(churned) }),
             9..12 => self.delete(churned),
             12 => self.set(churned),
+            13 | 14 if !self.layout.has_acls => Op::Create(self.creation(cold)),
             13 | 14 => {
                 Op::Create(Call { acl: Some(self.pick(&OPEN_ACLS).to_owned()), ..self.creation(cold) })
             }
@@ -325,6 +329,7 @@ impl Requests {
     pub(super) fn writes(&mut self) -> Vec<Op> {
         match self.rng.u8(..100) {
             0 if self.layout.release >= (3, 5) => self.boxed(),
+            0..15 if !self.layout.has_acls => vec![self.simple_write()],
             0..3 => {
                 let acl = Some(self.pick(&OPEN_ACLS).to_owned());
                 vec![Op::SetAcl(Call {
@@ -417,7 +422,7 @@ impl Requests {
         let path = self.path(&format!("cold/{folder}/{file}"));
         match file {
             FILES => Op::GetChildren(with_stat(on(self.path(&format!("cold/{folder}"))))),
-            _ if self.one_in(6) => Op::GetAcl(on(path)),
+            _ if self.layout.has_acls && self.one_in(6) => Op::GetAcl(on(path)),
             _ if self.one_in(20) => Op::GetChildren(with_stat(on(self.path("boxes")))),
             _ => Op::GetData(on(path)),
         }

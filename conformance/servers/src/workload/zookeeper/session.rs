@@ -102,6 +102,8 @@ pub(super) struct Session {
     /// How long it lets the responses to its requests pile up.
     pub(super) read_delay: Duration,
     pub(super) user: Option<&'static str>,
+    /// The last error with which a server has refused that user.
+    pub(super) auth_error: Option<String>,
     pub(super) last_zxid: i64,
     pub(super) watches: Watches,
     /// The last xid that was sent, and the last that was answered on this connection.
@@ -123,6 +125,7 @@ impl Session {
             send_gap: None,
             read_delay: Duration::ZERO,
             user: None,
+            auth_error: None,
             last_zxid: 0,
             watches: Watches::default(),
             xid: 0,
@@ -274,7 +277,8 @@ impl Session {
             let broken = match exchange::<ReplyHeader>(&mut connection, write, deadline).await {
                 Ok(ReplyHeader { err: 0, .. }) => None,
                 Ok(ReplyHeader { err, .. }) => {
-                    Some(Broken::Closed(format!("auth: {}", codec::error_name(err))))
+                    let error = self.auth_error.insert(format!("auth: {}", codec::error_name(err)));
+                    Some(Broken::Closed(error.clone()))
                 }
                 Err(broken) => Some(broken),
             };
@@ -327,7 +331,11 @@ impl Session {
                 }
                 Err(broken) => Err(broken),
             };
-            result = answered.and_then(|(outcome, reply)| {
+            result = answered.and_then(|(outcome, mut reply)| {
+                let is_rejected = outcome == Outcome::Failed && reply.op.is_write();
+                if !self.context.has_exact_zxids && (is_rejected || matches!(reply.op, Op::Ping(_))) {
+                    reply.op.header_mut().into_iter().for_each(|(_, zxid)| *zxid = None);
+                }
                 let (xid, zxid) = reply.op.header().unwrap_or_default();
                 (self.answered, self.last_zxid) = (xid.unwrap_or(0), self.last_zxid.max(zxid.unwrap_or(0)));
                 self.watches.note(&reply);
@@ -439,7 +447,8 @@ fn reply(mut op: Op, code: OpCode, header: ReplyHeader, mut body: &[u8]) -> Resu
     let invalid = |found: String| Broken::Invalid(format!("{found}, in response to {code}"));
     let mut error = (header.err != 0).then(|| codec::error_name(header.err));
     let mut outcome = match ErrorCode::from_number(header.err) {
-        None if header.err == 0 && header.zxid < 0 => {
+        // Clients do not use the zxid of a ping.
+        None if header.err == 0 && header.zxid < 0 && code != OpCode::Ping => {
             return Err(invalid(format!("the zxid {}", header.zxid)));
         }
         None if header.err == 0 => Outcome::Ok,
