@@ -175,8 +175,8 @@ struct Context<T> {
     has_voter_changes: bool,
     /// Whether the coordinators' topics need all their replicas during the faults.
     has_strict_coordinators: bool,
-    /// Whether the servers are known to make each rejected write a transaction, as ZooKeeper does. If not, the history gets no zxids
-    /// of rejected writes, nor of pings, whose zxids clients ignore.
+    /// Whether the servers are known to give rejected writes and pings the zxids that ZooKeeper does. If not, the history
+    /// gets none of those. No client relies on them.
     has_exact_zxids: bool,
     /// The real clusters of a run share it.
     crash_points: crash_points::Played,

@@ -3,7 +3,7 @@
 use highwater_conformance_history::zookeeper::{Call, Op};
 
 use super::connection::Report;
-use super::requests::{Layout, OPEN, multi, on};
+use super::requests::{Layout, OPEN, multi, on, ping};
 use super::scripts::{CURRENT, ZNODES};
 use super::session::Session;
 use super::{Context, Nemesis, Stop, TIMEOUT};
@@ -81,16 +81,21 @@ pub(super) async fn has_exact_zxids(
             let replies = session.call_on(context.nodes()[0], vec![op.clone()]).await?;
             zxids.extend(replies.iter().filter_map(|reply| reply.op.header()?.1));
         }
-        Ok(zxids)
+        let replies = session.call_on(context.nodes()[0], vec![ping()]).await?;
+        Ok((zxids, replies.first().and_then(|reply| reply.op.header()?.1)))
     };
-    let zxids = nemesis.until("writes to be rejected", send).await?;
+    let (zxids, of_ping) = nemesis.until("writes to be rejected", send).await?;
     session.close().await;
-    let Some(pair) = zxids.windows(2).find(|pair| pair[0] == pair[1]) else { return Ok(true) };
+    let found = match zxids.windows(2).find(|pair| pair[0] == pair[1]) {
+        Some(pair) => format!("two rejected writes had the zxid {:#x}", pair[0]),
+        None if of_ping < zxids.last().copied() => "a ping lacked the zxid of the write before it".to_owned(),
+        None => return Ok(true),
+    };
     context
         .statuses
         .leave_out("the zxids of rejected writes and pings, which are not ZooKeeper's".to_owned());
     if layout.release >= CURRENT {
-        context.statuses.violate(ZNODES, format!("two rejected writes had the zxid {:#x}", pair[0]));
+        context.statuses.violate(ZNODES, found);
     }
     Ok(false)
 }
