@@ -256,8 +256,8 @@ impl Workload for ZooKeeper {
             are_created(replies)
         };
         nemesis.until(&format!("the znodes under {}", layout.root), create).await?;
+        let has_exact_zxids = support::has_exact_zxids(&context, &mut session, &layout, nemesis).await?;
         session.close().await;
-        let has_exact_zxids = support::has_exact_zxids(&context, &layout, nemesis).await?;
         let context = Context { has_exact_zxids, ..context };
         let session = open(&context, "main");
 

@@ -105,6 +105,8 @@ pub(super) struct Session {
     /// The last error with which a server has refused that user.
     pub(super) auth_error: Option<String>,
     pub(super) last_zxid: i64,
+    /// That of its last response, even if the history does not get it.
+    pub(super) header_zxid: i64,
     pub(super) watches: Watches,
     /// The last xid that was sent, and the last that was answered on this connection.
     xid: u32,
@@ -127,6 +129,7 @@ impl Session {
             user: None,
             auth_error: None,
             last_zxid: 0,
+            header_zxid: 0,
             watches: Watches::default(),
             xid: 0,
             answered: 0,
@@ -325,7 +328,10 @@ impl Session {
         }
         while let (Ok(()), Some((_, xid, code, op))) = (&result, waiting.front()) {
             let answered = match self.receive(Instant::now() + self.request_timeout).await {
-                Ok((header, body)) if header.xid == *xid => reply(op.clone(), *code, header, &body),
+                Ok((header, body)) if header.xid == *xid => {
+                    self.header_zxid = header.zxid;
+                    reply(op.clone(), *code, header, &body)
+                }
                 Ok((header, _)) => {
                     Err(Broken::Invalid(format!("a response with xid {}, expected {xid}", header.xid)))
                 }

@@ -7,7 +7,6 @@ use super::requests::{Layout, OPEN, multi, on, ping};
 use super::scripts::{CURRENT, ZNODES};
 use super::session::Session;
 use super::{Context, Nemesis, Stop, TIMEOUT};
-use crate::workload::Recorder;
 
 /// What a server is taken for if it does not say its version.
 const OLDEST: (u32, u32) = (3, 4);
@@ -55,9 +54,10 @@ pub(super) async fn find(context: &Context<Op>, nemesis: &mut Nemesis<'_, Op>) -
     Ok(Support { release, has_reports, has_acls: refusal.is_none() })
 }
 
-/// See [`Context::has_exact_zxids`]. A server may do so for some errors only. The workload's znodes must exist.
+/// See [`Context::has_exact_zxids`]. A server may differ for some errors only. The workload's znodes must exist.
 pub(super) async fn has_exact_zxids(
     context: &Context<Op>,
+    session: &mut Session,
     layout: &Layout,
     nemesis: &mut Nemesis<'_, Op>,
 ) -> Result<bool, Stop> {
@@ -72,20 +72,17 @@ pub(super) async fn has_exact_zxids(
         Op::SetData(write(&outdated)),
         multi(vec![Op::Delete(absent)]),
     ];
-    // The history would take two of them for transactions with one zxid.
-    let unrecorded = Context { recorder: Recorder::new(), has_exact_zxids: true, ..context.clone() };
-    let mut session = Session::new(&unrecorded, "init", TIMEOUT);
     let send = async || {
         let mut zxids = Vec::new();
-        for op in rejected.iter().flat_map(|op| std::iter::repeat_n(op, REPETITIONS)) {
-            let replies = session.call_on(context.nodes()[0], vec![op.clone()]).await?;
-            zxids.extend(replies.iter().filter_map(|reply| reply.op.header()?.1));
+        for op in rejected.iter().flat_map(|op| std::iter::repeat_n(op, REPETITIONS)).cloned().chain([ping()])
+        {
+            session.call_on(context.nodes()[0], vec![op]).await?;
+            zxids.push(session.header_zxid);
         }
-        let replies = session.call_on(context.nodes()[0], vec![ping()]).await?;
-        Ok((zxids, replies.first().and_then(|reply| reply.op.header()?.1)))
+        Ok(zxids)
     };
-    let (zxids, of_ping) = nemesis.until("writes to be rejected", send).await?;
-    session.close().await;
+    let mut zxids = nemesis.until("writes to be rejected", send).await?;
+    let of_ping = zxids.pop();
     let found = match zxids.windows(2).find(|pair| pair[0] == pair[1]) {
         Some(pair) => format!("two rejected writes had the zxid {:#x}", pair[0]),
         None if of_ping < zxids.last().copied() => "a ping lacked the zxid of the write before it".to_owned(),
