@@ -4,6 +4,7 @@
 //! some that are clean already, and those stay. So nothing is lost, whether a broker completes the swap or discards it.
 //! Only logs in a `cleaner-offset-checkpoint` are touched.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use fastrand::Rng;
@@ -20,15 +21,41 @@ const SWAP: &str = ".swap";
 /// The most segments that are joined.
 const JOINED_MAX: usize = 3;
 
+/// The segment size of the workload's compacted topic, which is the smallest.
+pub(in crate::workload) const SEGMENT_BYTES: u32 = 4096;
+
+/// The setting that limits what a follower gets of a partition at once.
+pub(in crate::workload) const FOLLOWER_FETCH_BYTES: &str = "replica.fetch.max.bytes";
+
+/// How large a joined segment may be. Kafka's cleaner keeps to the segment size, and a follower that fetches more than that at once
+/// gives the partition up. The cleaner has joined most segments that fit, so larger ones are allowed where no follower can get them whole.
+pub(in crate::workload) fn bytes_max(brokers: usize, settings: &BTreeMap<String, String>) -> usize {
+    let fetched = settings.get(FOLLOWER_FETCH_BYTES).and_then(|bytes| bytes.parse::<u32>().ok());
+    match brokers == 1 || fetched.is_some_and(|bytes| bytes <= SEGMENT_BYTES) {
+        true => usize::MAX,
+        false => SEGMENT_BYTES as usize,
+    }
+}
+
 /// Returns in how many logs it left such files.
-pub(in crate::workload) fn interrupt(files: &dyn Files, rng: &mut Rng) -> io::Result<usize> {
+pub(in crate::workload) fn interrupt(
+    files: &dyn Files,
+    bytes_max: usize,
+    rng: &mut Rng,
+) -> io::Result<usize> {
     let mut count = 0;
     for (folder, names) in folders_with(files, |name| name == CLEANER_OFFSETS) {
         let checkpoint = files.read(&join(&folder, CLEANER_OFFSETS))?;
         // A file of that name in another format is not Kafka's.
         for (log, dirty) in checkpoint.and_then(|bytes| offsets::decode(&bytes).ok()).unwrap_or_default() {
             if names.contains(&log) {
-                count += usize::from(interrupt_log(files, &join(&folder, &log), dirty.unsigned_abs(), rng)?);
+                count += usize::from(interrupt_log(
+                    files,
+                    &join(&folder, &log),
+                    dirty.unsigned_abs(),
+                    bytes_max,
+                    rng,
+                )?);
             }
         }
     }
@@ -36,7 +63,13 @@ pub(in crate::workload) fn interrupt(files: &dyn Files, rng: &mut Rng) -> io::Re
 }
 
 /// Joins segments below the first dirty offset, and leaves a part of the result as `.cleaned`, or all of it as `.swap`.
-fn interrupt_log(files: &dyn Files, log: &str, dirty: u64, rng: &mut Rng) -> io::Result<bool> {
+fn interrupt_log(
+    files: &dyn Files,
+    log: &str,
+    dirty: u64,
+    bytes_max: usize,
+    rng: &mut Rng,
+) -> io::Result<bool> {
     let names = files.names(log).unwrap_or_default();
     let mut bases: Vec<u64> = names.iter().filter_map(|name| base_offset(name)).collect();
     bases.sort_unstable();
@@ -51,7 +84,7 @@ fn interrupt_log(files: &dyn Files, log: &str, dirty: u64, rng: &mut Rng) -> io:
         name if names.contains(&name) => files.read(&join(log, &name)),
         _ => Ok(Some(Vec::new())),
     };
-    let Some(segment) = Segment::join(joined, read)? else { return Ok(false) };
+    let Some(segment) = Segment::join(joined, bytes_max, read)? else { return Ok(false) };
     let path = |extension: &str, suffix: &str| join(log, &format!("{:020}.{extension}{suffix}", joined[0]));
     if rng.u8(..3) == 0 {
         files.create(&path("log", CLEANED), &segment.batches[..rng.usize(..=segment.batches.len())])?;
@@ -75,9 +108,10 @@ struct Segment {
 }
 
 impl Segment {
-    /// `None` if a file or a segment's range of offsets is too large, or a batch is not in Kafka's format.
+    /// Joins the first segment and the next ones that fit. `None` if a file or a segment's range of offsets is too large, or a batch is not in Kafka's format.
     fn join(
         bases: &[u64],
+        bytes_max: usize,
         read: impl Fn(u64, &str) -> io::Result<Option<Vec<u8>>>,
     ) -> io::Result<Option<Self>> {
         let mut all = Self::default();
@@ -85,6 +119,9 @@ impl Segment {
             let (Some(batches), Some(aborted)) = (read(base, "log")?, read(base, "txnindex")?) else {
                 return Ok(None);
             };
+            if base != bases[0] && all.batches.len() + batches.len() > bytes_max {
+                break;
+            }
             all.batches.extend(batches);
             all.aborted.extend(aborted);
         }
@@ -139,7 +176,7 @@ mod tests {
         for seed in 0..40 {
             let (scratch, rng) = (directory_with(&files), &mut Rng::with_seed(seed));
             let directory = &scratch.path().to_owned();
-            assert_eq!([(); 2].map(|()| interrupt(directory, rng).unwrap()), [1, 0]);
+            assert_eq!([(); 2].map(|()| interrupt(directory, usize::MAX, rng).unwrap()), [1, 0]);
             let read = |path: &str| Files::read(directory, path).ok().flatten();
             assert!(files.iter().all(|(path, bytes)| read(path).unwrap() == *bytes));
             for base in [1, 2, 5, 9] {
@@ -156,5 +193,19 @@ mod tests {
             (second, time(20, 1), aborted),
         ];
         assert_eq!(swaps, expected.into());
+    }
+
+    #[test]
+    fn no_follower_gets_more_than_a_segment_at_once() {
+        let read = |base: u64, extension: &str| {
+            Ok(Some(if extension == "log" { batch(base as i64, 10).repeat(40) } else { Vec::new() }))
+        };
+        let joined = |brokers, fetched: Option<&str>| {
+            let settings = fetched.map(|bytes| (FOLLOWER_FETCH_BYTES.to_owned(), bytes.to_owned()));
+            let limit = bytes_max(brokers, &settings.into_iter().collect());
+            Segment::join(&[1, 2, 3], limit, read).unwrap().unwrap().batches.len() / (40 * batch(1, 10).len())
+        };
+        assert_eq!([joined(3, None), joined(2, Some("4097"))], [1, 1]);
+        assert_eq!([joined(1, None), joined(3, Some("4096"))], [3, 3]);
     }
 }

@@ -5,6 +5,7 @@ use fastrand::Rng;
 use super::last_settings::OFFSET_RETENTION;
 use super::topics::UNCLEAN_ELECTION;
 use super::{MEMBERS_MAX, consumer_members};
+use crate::workload::files::compaction::FOLLOWER_FETCH_BYTES;
 
 pub(super) const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 pub(super) const TASK_DELAY: &str = "log.initial.task.delay.ms";
@@ -68,7 +69,7 @@ pub(super) fn draw(rng: &mut Rng, nodes: usize, seed: u64) -> Vec<(&'static str,
         ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),
         ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
         ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
-        ("replica.fetch.max.bytes", one_of(&[768, 4096, 1 << 20])),
+        (FOLLOWER_FETCH_BYTES, one_of(&[768, 4096, 1 << 20])),
         (SNAPSHOT_BYTES, snapshot_bytes.to_string()),
         ("metadata.log.segment.ms", "5000".to_owned()),
         ("metadata.max.retention.ms", "5000".to_owned()),

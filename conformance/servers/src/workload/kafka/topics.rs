@@ -17,6 +17,7 @@ use super::client::{Client, Failure, TIMEOUT, at_any_node, check, record};
 use super::opposite_defaults;
 use super::read_committed::Marker;
 use super::view::PartitionView;
+use crate::workload::files::compaction::SEGMENT_BYTES;
 use crate::workload::recorder::lock;
 use crate::workload::{Nemesis, Stop};
 
@@ -310,7 +311,8 @@ pub(super) async fn create(
     let can_alter = client.version::<IncrementalAlterConfigsRequest>(node, i16::MAX).await.is_ok();
     for (name, partitions, replicas, min_isr, policy, needed) in wanted {
         // The largest batch is just under 4 KiB. Compacted segments must be small, or the cleaner joins them all.
-        let sizes: &[u32] = if policy == Policy::Compacted { &[4096] } else { &[4096, 16_384, 65_536] };
+        let sizes: &[u32] =
+            if policy == Policy::Compacted { &[SEGMENT_BYTES] } else { &[4096, 16_384, 65_536] };
         let segments = match name {
             ONE_SEGMENT => ("segment.ms", "86400000".to_owned()),
             _ => ("internal.segment.bytes", client.rng.choice(sizes).map(u32::to_string).unwrap_or_default()),

@@ -210,7 +210,8 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
     /// Kills nodes, and leaves an [interrupted compaction](compaction) in each of their logs that has been cleaned.
     pub(super) fn kill_while_compacting(&mut self, nodes: &[Node], rng: &mut Rng) -> Result<(), Stop> {
         let what = "have the files of an interrupted compaction";
-        self.kill_during(nodes, what, |files| compaction::interrupt(files, rng)).map(drop)
+        let bytes_max = compaction::bytes_max(self.context.addresses.len(), &self.context.settings);
+        self.kill_during(nodes, what, |files| compaction::interrupt(files, bytes_max, rng)).map(drop)
     }
 
     /// Returns how many logs `change` has changed in all. The history says `what` they now do.
