@@ -24,19 +24,23 @@ pub(super) async fn play<W: Workload>(
     let node = leader().filter(|_| rng.u8(..3) > 0).unwrap_or(follower);
     // The next reset could repair what one has broken, so the last one varies.
     let drawn = W::RESETS.iter().filter(|_| rng.bool());
-    let rules = drawn.map(|it| nemesis.add_own_rule(&format!("drop {it}"))).collect::<Result<Vec<_>, _>>()?;
+    let mut rules =
+        drawn.map(|it| nemesis.add_own_rule(&format!("drop {it}"))).collect::<Result<Vec<_>, _>>()?;
+    let mut has_matched = false;
     match rng.u8(..3) {
         0 if nemesis.can(GracefulStop) => _ = nemesis.stop(node).await?,
         1 if nemesis.can(Processes) => nemesis.kill(&[node])?,
         _ => nemesis.isolate(&[node])?,
     }
-    if nemesis.voters() >= 3 {
-        nemesis.wait_for(FAILOVER, async || leader().is_some_and(|it| it != node)).await?;
+    let has_other_leader = async || leader().is_some_and(|it| it != node);
+    // A leader that returns now may be elected with its uncommitted tail. If a reset then deposes it, ZooKeeper 3.9.5 keeps that tail.
+    if nemesis.voters() >= 3 && !nemesis.wait_for(FAILOVER, has_other_leader).await? {
+        has_matched = std::mem::take(&mut rules).iter().any(OwnRule::has_matched);
     }
     nemesis.sleep(Duration::from_millis(rng.u64(1000..3000))).await?;
     nemesis.repair()?;
     workload.await_health(nemesis).await?;
-    let has_matched = rules.iter().any(OwnRule::has_matched);
+    has_matched |= rules.iter().any(OwnRule::has_matched);
     drop(rules);
     nemesis.record_release();
     Ok(if has_matched { Ok(()) } else { Err(NO_MATCH.into()) })
