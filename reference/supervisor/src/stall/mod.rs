@@ -22,7 +22,7 @@ mod unflushed;
 
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -66,6 +66,7 @@ pub struct Stall {
     /// The tracer ends when its channel is closed.
     running: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
     held: Arc<AtomicUsize>,
+    pauses: Arc<AtomicBool>,
 }
 
 impl Stall {
@@ -141,6 +142,13 @@ impl Stall {
     pub fn held(&self) -> usize {
         self.held.load(Ordering::Relaxed)
     }
+
+    /// If it ends by itself after it has affected a call, the processes are paused, so they never see their disk recover.
+    /// A JVM sends itself a real-time signal when it closes a socket that a thread is reading.
+    #[doc(hidden)]
+    pub fn pause_at_early_end(&self) {
+        self.pauses.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Drop for Stall {
@@ -198,6 +206,11 @@ mod tests {
             until(name, || self.has(name));
         }
 
+        fn await_pause(&self) {
+            let status = format!("/proc/{}/status", self.process.id());
+            until("it is paused", || std::fs::read_to_string(&status).unwrap().contains("(stopped)"));
+        }
+
         fn signal(&self, name: &str) {
             let script = format!("kill -{name} {}", self.process.id());
             assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
@@ -242,12 +255,30 @@ mod tests {
     }
 
     #[test]
+    fn early_end_can_pause_the_processes() {
+        let (writer, stall) = Writer::stalled(LONG);
+        stall.pause_at_early_end();
+        until("it flushes", || stall.held() > 0);
+        writer.signal("40");
+        writer.await_pause();
+        assert!(!writer.has("flushed"));
+    }
+
+    #[test]
+    fn requested_end_pauses_nothing() {
+        let (writer, stall) = Writer::stalled(LONG);
+        stall.pause_at_early_end();
+        until("it flushes", || stall.held() > 0);
+        drop(stall);
+        writer.await_file("flushed");
+    }
+
+    #[test]
     fn stalled_process_can_be_paused() {
         let (writer, stall) = Writer::stalled(LONG);
         until("it flushes", || stall.held() > 0);
         writer.process.signal(Signal::STOP).unwrap();
-        let status = format!("/proc/{}/status", writer.process.id());
-        until("it is paused", || std::fs::read_to_string(&status).unwrap().contains("(stopped)"));
+        writer.await_pause();
         writer.process.signal(Signal::CONT).unwrap();
         writer.await_file("flushed");
     }

@@ -1,14 +1,14 @@
 //! Traces the system calls of a command's processes.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag as Flag, WaitStatus, waitid};
 use nix::unistd::Pid;
 
@@ -55,15 +55,16 @@ pub(super) trait Handler: Send + 'static {
 
 pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> io::Result<Stall> {
     let (tree, (keep, kept), (report, reported)) = (tree.clone(), mpsc::channel(), mpsc::channel());
-    let held = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&held);
+    let (held, pauses) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let (count, is_to_pause) = (Arc::clone(&held), Arc::clone(&pauses));
     let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
         let mut watch =
             H::LOSSES.filter(|_| tree.can_lose_power()).and_then(|losses| watch_flushes(&tree, losses));
         // The caller waits for this. After an error there is nothing to trace.
         _ = report.send(attach(&tree));
         let began = Instant::now();
-        let goes_on = || began.elapsed() < time && kept.try_recv() == Err(mpsc::TryRecvError::Empty);
+        let is_kept = || kept.try_recv() == Err(mpsc::TryRecvError::Empty);
+        let goes_on = || began.elapsed() < time && is_kept();
         let before = |thread| watch.as_mut().map_or(Ok(()), |watch| watch(thread));
         let has_exited =
             trace(&tree, &mut handler, before, &|| _ = count.fetch_add(1, Ordering::Relaxed), goes_on);
@@ -71,8 +72,16 @@ pub(super) fn spawn<H: Handler>(tree: &Tree, time: Duration, mut handler: H) -> 
         if !has_exited && let Some(unflushed) = tree.unflushed.get() {
             unflushed.state().flush_all();
         }
+        if !has_exited
+            && is_kept()
+            && is_to_pause.load(Ordering::Relaxed)
+            && count.load(Ordering::Relaxed) > 0
+        {
+            // A process may have exited since it was found.
+            tree.members().iter().for_each(|member| _ = kill(Pid::from_raw(member.pid), Signal::SIGSTOP));
+        }
     })?;
-    let stall = Stall { running: Some((keep, thread)), held };
+    let stall = Stall { running: Some((keep, thread)), held, pauses };
     reported.recv().map_err(io::Error::other)?.map(|()| stall)
 }
 
