@@ -1,14 +1,35 @@
-//! Folds many cases without a verdict into a few lines.
+//! Folds many cases with one cause into a few lines.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::results::{CaseReport, group};
+use crate::results::{CaseReport, Verdict, group};
 use crate::targets::Capability;
 use crate::wording::names;
 
 /// More cases than this are named by group.
 const NAMED_MAX: usize = 12;
+
+/// So many failures may have the same finding by chance.
+const ALIKE_MAX: usize = 3;
+
+/// Groups many failures that have the same finding, at the place of the first. Every other case stands alone.
+pub(super) fn by_finding(cases: Vec<&CaseReport>) -> Vec<Vec<&CaseReport>> {
+    fn finding(case: &CaseReport) -> Option<impl Ord> {
+        let failure =
+            case.failure.as_ref().filter(|_| case.verdict == Verdict::Fail && !case.is_explored())?;
+        Some((&failure.found, &failure.expected, &failure.invariant, &case.because, case.violates))
+    }
+    let mut alike = BTreeMap::<_, Vec<_>>::new();
+    for (finding, case) in cases.iter().filter_map(|case| Some((finding(case)?, *case))) {
+        alike.entry(finding).or_default().push(case);
+    }
+    let group_at = |case| match finding(case).map(|it| &alike[&it]).filter(|all| all.len() > ALIKE_MAX) {
+        Some(all) => std::ptr::eq(all[0], case).then(|| all.clone()),
+        None => Some(vec![case]),
+    };
+    cases.into_iter().filter_map(group_at).collect()
+}
 
 /// Groups cases by their reason, the most frequent first. Among many, only one missing capability counts.
 pub(super) fn by_reason<'a>(cases: &[&'a CaseReport]) -> Vec<(String, Vec<&'a CaseReport>)> {

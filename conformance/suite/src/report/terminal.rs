@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Failures come before these rows, in full and worst first, with what was found, what was expected, the line,
-//! and the command that repeats the case. Skipped cases have no rows, and are counted by reason. The last lines
+//! and the command that repeats the case. Of many with one finding, only the first is in full. Skipped cases have no rows, and are counted by reason. The last lines
 //! are a summary. The text contains colour escapes, which the output
 //! stream strips unless it is a terminal.
 
@@ -31,11 +31,15 @@ const YELLOW: Style = AnsiColor::Yellow.on_default();
 pub fn render(report: &Report) -> String {
     // One cause, such as an interrupt, can leave hundreds of cases without a verdict. Only the first is shown in full.
     let (mut causes, mut repeated, mut sections) = (BTreeSet::new(), Vec::new(), Vec::new());
-    for case in closing::worst_first(report) {
-        if case.verdict == Verdict::Inconclusive && !causes.insert(&case.because) {
-            repeated.push(case);
+    for alike in folded::by_finding(closing::worst_first(report)) {
+        let (first, others) = (alike[0], &alike[1..]);
+        if first.verdict == Verdict::Inconclusive && !causes.insert(&first.because) {
+            repeated.push(first);
+        } else if others.is_empty() {
+            sections.push(failure(first));
         } else {
-            sections.push(failure(case));
+            let others = format!("{} more cases: {}", others.len(), folded::ids(others));
+            sections.push(format!("{}  {:<10}{}\n", failure(first), "also in", clean(&others)));
         }
     }
     let (skipped, played): (Vec<_>, Vec<_>) =
@@ -244,6 +248,19 @@ also failed    KH-03  The title of <KH-03> (breaks kraft/safety/5)
 target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
 "
         );
+    }
+
+    #[test]
+    fn many_failures_with_one_finding_are_shown_once() {
+        let failed = |id: &str| case(id, RequirementLevel::Must, Verdict::Fail, true);
+        let mut cases = Vec::from(["CL-01", "CL-02", "CL-03", "CL-04", "CL-05", "CL-06"].map(failed));
+        cases[1].failure.as_mut().unwrap().found = "something else".to_owned();
+        cases[2].violates = false;
+        let output = plain(&report(cases));
+        let in_full = Vec::from_iter(output.lines().filter_map(|line| line.strip_prefix("FAIL  ")?.get(..5)));
+        assert_eq!(in_full, ["CL-01", "CL-02", "CL-03"], "{output}");
+        assert!(output.contains("--seed 1 CL-01\n  also in   3 more cases: CL-04 CL-05 CL-06\n"), "{output}");
+        assert!(output.contains("  FAIL          CL-06"), "{output}");
     }
 
     #[test]
