@@ -63,6 +63,19 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_exit_after_another_violation_shows_its_last_lines() {
+    let home = scratch("home");
+    let script = "command = '''echo >> {{dir}}/starts; [ $(wc -l < {{dir}}/starts) -lt 4 ] || { echo worn out; exit 7; }
+        rm -f {{data}}/plain-*/0*; exec {{program}} broker {{dir}}/server.properties'''";
+    let file = REFERENCE.replace(START, script).replace("power_loss", "#");
+    fs::write(home.join("mine.toml"), format!("faults = ['kill']\n{file}")).expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1";
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    contains(&text(&output), &["also violates clients/recovery/2", "| worn out"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_failing_fast_ends_a_cluster_during_its_faults() {
     let home = scratch("home");
     let forgetful =

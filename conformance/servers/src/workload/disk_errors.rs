@@ -35,6 +35,9 @@ pub(super) async fn play<W: Workload>(
     let Some(errors) = disk.fail(error, failing_files(rng.u8(..3) > 0, !are_transient)) else {
         return Ok(Err(NOTHING_FAILED.into()));
     };
+    if !are_transient {
+        errors.pause_at_early_end();
+    }
     nemesis.wait_for(2 * UNTIL_CALL, async || disk.has_failed()).await?;
     let completed = disk.played_errors();
     nemesis.wait_unless_exited(node, ERRORS, async || false).await?;

@@ -305,6 +305,7 @@ impl Judge<'_> {
     }
 
     /// One line for each other clause that the round violated, and for each other way in which scripts failed.
+    /// A server that has exited also gets its last lines, since they have the cause.
     fn other_findings(&self, first: &WorkloadFailure, anomalies: &[Anomaly], played: &Played) -> Vec<String> {
         let is_new =
             |it: &Anomaly| it.found != first.found && !self.request.observer.is_known(it.clause, &it.found);
@@ -314,7 +315,10 @@ impl Judge<'_> {
         let all = recorded
             .map(|anomaly| (anomaly, None))
             .chain(unrecorded.map(|it| (&it.anomaly, it.script.as_ref())))
-            .map(|(anomaly, script)| (anomaly.clause, first_line(&anomaly.found), script));
+            .map(|(anomaly, script)| match script {
+                Some(_) => (anomaly.clause, first_line(&anomaly.found), script),
+                None => (anomaly.clause, anomaly.found.trim_end(), None),
+            });
         Vec::from_iter(
             scripts::fold_findings(all)
                 .iter()
