@@ -351,6 +351,15 @@ fn slow_broker_that_refuses_an_authorizer_holds() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_crashes_with_an_authorizer_fails() {
+    let script = "grep -q ^authorizer {{dir}}/server.properties && ulimit -c 0 && kill -ABRT $$
+        exec {{program}} broker {{dir}}/server.properties";
+    let printed = on_one_broker(1, &scratch("home"), script, &[]);
+    contains(&printed, &["clients/recovery/2", "exited unexpectedly"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_server_that_takes_no_snapshots_fails() {
     let printed = on_one_server("s/^snapCount=.*/snapCount=99999999/; /snapSizeLimit/d", "--seed 2");
     contains(&printed, &["coordination/snapshot/3", "n1 has 0 after"]);

@@ -291,11 +291,11 @@ impl Nodes {
         self.processes.contains_key(&self.server_of(id)) && !self.paused.contains(&id)
     }
 
-    /// For a node in [`Self::allowed_exits`].
-    pub(crate) fn has_exited(&mut self, id: i32) -> Result<bool, Fault> {
+    /// How a node in [`Self::allowed_exits`] has exited, if it has.
+    pub(crate) fn exit_of(&mut self, id: i32) -> Result<Option<Exit>, Fault> {
         let who = ProcessRef::Node(id);
         let ended = self.processes.get_mut(&who).ok_or_else(|| is_down(id))?.ended();
-        ended.map(|status| status.is_some()).map_err(|error| self.in_unknown_state(who, &error))
+        ended.map(|status| status.map(Exit::from)).map_err(|error| self.in_unknown_state(who, &error))
     }
 
     fn in_unknown_state(&self, who: ProcessRef, error: &io::Error) -> Fault {

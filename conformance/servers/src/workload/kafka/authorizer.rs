@@ -54,7 +54,7 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     kafka.shared.context.later_settings.set(&SETTINGS);
     nemesis.stop(node).await?;
     nemesis.repair()?;
-    if let Err(why) = nemesis.await_acceptance(CLASS, async || kafka.health().await).await? {
+    if let Err(why) = nemesis.await_acceptance(&SETTINGS, async || kafka.health().await).await? {
         return Ok(Err(why));
     }
     if described_class(kafka, nemesis).await?.as_deref() != Some(STANDARD) {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Nemesis, describe};
 use crate::launch::file::Injected;
-use crate::nodes::Nodes;
+use crate::nodes::{Exit, Nodes};
 use crate::workload::deadline::{Deadline, Expiry, POLL};
 use crate::workload::disk::Disk;
 use crate::workload::files::Files;
@@ -118,8 +118,12 @@ impl<T: Protocol> Nemesis<'_, T> {
         Ok(Ok(None))
     }
 
-    pub(super) fn has_exited(&mut self, node: Node) -> Result<bool, Stop> {
-        Ok(self.launched().map_or(Ok(false), |nodes| nodes.has_exited(node))?)
+    fn has_exited(&mut self, node: Node) -> Result<bool, Stop> {
+        self.exit_of(node).map(|exit| exit.is_some())
+    }
+
+    pub(super) fn exit_of(&mut self, node: Node) -> Result<Option<Exit>, Stop> {
+        Ok(self.launched().map_or(Ok(None), |nodes| nodes.exit_of(node))?)
     }
 
     /// For a node that is down. `change` counts its changes, and the history says `what` they are.

@@ -3,6 +3,7 @@
 use highwater_conformance_history::operation::Protocol;
 
 use super::{Nemesis, RECOVERY};
+use crate::nodes::Exit;
 use crate::workload::servers::Servers;
 use crate::workload::{Completed, Stop};
 
@@ -17,24 +18,27 @@ impl<T: Protocol> Nemesis<'_, T> {
         self.all().iter().all(|node| self.down.contains(node))
     }
 
-    /// Waits until nodes that have just started with the setting `key` serve. One that lacks a security feature should exit
-    /// instead of running without it. All then stay down.
+    /// Waits until nodes that have just started with these settings serve. One that lacks a security feature should exit
+    /// instead of running without it. All then stay down. A crash or a kill is no refusal.
     pub(in crate::workload) async fn await_acceptance(
         &mut self,
-        key: &str,
+        settings: &[(&str, &str)],
         mut serve: impl AsyncFnMut() -> Result<(), String>,
     ) -> Result<Completed, Stop> {
         let all = self.all();
         all.iter().for_each(|node| self.allow_exit(*node));
         let served = self.try_within(all[0], RECOVERY, &mut serve).await?;
+        let keys = Vec::from_iter(settings.iter().map(|it| it.0)).join(", ");
         for &node in &all {
-            if self.has_exited(node)? {
-                return self.kill(&all).map(|()| Err(format!("n{node} exits when it is given {key}").into()));
+            if self.exit_of(node)? == Some(Exit::Other) {
+                return self
+                    .kill(&all)
+                    .map(|()| Err(format!("n{node} exits when it is given {keys}").into()));
             }
         }
         self.launched().inspect(|nodes| nodes.allowed_exits.nodes().clear());
         if !matches!(served, Ok(Some(()))) {
-            self.until(&format!("the nodes to serve after a restart with {key}"), serve).await?;
+            self.until(&format!("the nodes to serve after a restart with {keys}"), serve).await?;
         }
         Ok(Ok(()))
     }

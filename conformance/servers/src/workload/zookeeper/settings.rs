@@ -117,9 +117,9 @@ impl ZooKeeper {
         self.context.later_settings.set(&given);
         nemesis.kill(&all)?;
         nemesis.start(&all)?;
-        if let Some((key, _)) = security.first()
+        if !security.is_empty()
             && let Err(why) =
-                nemesis.await_acceptance(key, async || self.leader_of(&all).await.map(drop)).await?
+                nemesis.await_acceptance(security, async || self.leader_of(&all).await.map(drop)).await?
         {
             return Ok(Err(why));
         }
