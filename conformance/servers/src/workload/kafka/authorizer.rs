@@ -3,17 +3,16 @@
 //! Clients and nodes are all `User:ANONYMOUS`, so a resource without ACLs is open. A quorum of several would need them as super users.
 
 use highwater_conformance_history::kafka::Op;
-use highwater_conformance_suite::targets::Capability;
 use highwater_wire::acl::AclOperation::{Alter, ClusterAction};
 use highwater_wire::acl::AclPermissionType::Allow;
 use highwater_wire::acl::CLUSTER_NAME;
 use highwater_wire::acl::ResourceType::Cluster;
 
-use super::client::{Failure, TIMEOUT, check};
+use super::Kafka;
+use super::client::{TIMEOUT, check, decided};
 use super::last_settings::OFFSET_RETENTION;
-use super::scripts::{ACL_SCRIPTS, ACLS, Acl, BROKER, creating_acls, deleting_acls};
-use super::topic_settings::describe;
-use super::{Kafka, reconfiguration};
+use super::other_settings::{broker_settings, is_possible};
+use super::scripts::{ACL_SCRIPTS, ACLS, Acl, creating_acls, deleting_acls};
 use crate::workload::scripts::run_apart;
 use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
 
@@ -32,10 +31,8 @@ const SETTINGS: [(&str, &str); 5] = [
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let completed = if nemesis.all().len() > 1 {
         Err(Reason::needs("a cluster with one node"))
-    } else if let Err(why) = reconfiguration::is_possible(kafka, nemesis) {
+    } else if let Err(why) = is_possible(kafka, nemesis) {
         Err(why)
-    } else if !nemesis.can(Capability::Processes) {
-        Err("nodes cannot be killed".into())
     } else {
         play(kafka, nemesis).await?
     };
@@ -66,35 +63,24 @@ async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed,
     let mut client = kafka.client("admin");
     let close = async || {
         let response = client.ask(node, creating_acls(&needed), i16::MAX, TIMEOUT).await;
-        if_supported(response.and_then(|it| it.results.iter().try_for_each(|one| check(one.error_code))))
+        decided(response.and_then(|it| it.results.iter().try_for_each(|one| check(one.error_code))))
     };
-    if nemesis.require(ACLS, "the cluster's ACLs", close).await?.is_none() {
+    if nemesis.require(ACLS, "the cluster's ACLs", close).await?.is_err() {
         return Ok(Err("the broker has no CreateAcls".into()));
     }
     run_apart(ACL_SCRIPTS, kafka, nemesis).await?;
     let open = async || {
         let response = client.ask(node, deleting_acls(&[Acl::any("")]), i16::MAX, TIMEOUT).await;
-        if_supported(
-            response.and_then(|it| it.filter_results.iter().try_for_each(|one| check(one.error_code))),
-        )
+        decided(response.and_then(|it| it.filter_results.iter().try_for_each(|one| check(one.error_code))))
     };
-    nemesis.require(ACLS, "the deletion of all ACLs", open).await?;
+    if nemesis.require(ACLS, "the deletion of all ACLs", open).await?.is_err() {
+        return Ok(Err("the broker has no DeleteAcls".into()));
+    }
     // That is denied until the broker has applied the deletion.
     described_class(kafka, nemesis).await.map(|_| Ok(()))
 }
 
 async fn described_class(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Option<String>, Stop> {
-    let (mut client, node) = (kafka.client("admin"), nemesis.all()[0]);
-    let id = kafka.shared.context.ids[&node].to_string();
-    let attempt = async || if_supported(describe(&mut client, node, BROKER, &id).await);
-    let known = nemesis.require(ACLS, "a broker's settings", attempt).await?.unwrap_or_default();
+    let known = broker_settings(kafka, nemesis, ACLS).await?.unwrap_or_default();
     Ok(known.iter().find(|it| it.name == CLASS).map(|it| it.value.as_deref().unwrap_or_default().to_owned()))
-}
-
-/// `None` if the broker lacks the API.
-fn if_supported<T>(result: Result<T, Failure>) -> Result<Option<T>, String> {
-    match result {
-        Err(failure) if failure.is_unsupported() => Ok(None),
-        other => other.map(Some).map_err(|failure| failure.to_string()),
-    }
 }

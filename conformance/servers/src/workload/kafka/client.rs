@@ -116,6 +116,14 @@ pub(super) fn check(code: i16) -> Result<(), Failure> {
     ErrorCode(code).check().map_err(Failure::Code)
 }
 
+/// For a wait that repeats a request until it succeeds, or the broker turns out to lack the API.
+pub(super) fn decided<T>(result: Result<T, Failure>) -> Result<Result<T, Failure>, String> {
+    match result {
+        Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
+        result => Ok(result),
+    }
+}
+
 /// Ends an operation with this result. `respond` fills a successful response in.
 pub(super) fn record<T>(
     pending: Pending<Op>,

@@ -191,15 +191,10 @@ impl Kafka {
             // The transform's input starts without offsets.
             let place = if group == TRANSFORM_GROUP { self.partitions.len() - 1 } else { 0 };
             let from = Membership { group: members::group_name(&client, group), ..Membership::default() };
-            let commit = async || match commits::commit_at_coordinator(
-                &mut client,
-                &from,
-                &self.partitions[place..=place],
-            )
-            .await
-            {
-                Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
-                _ => Ok(()),
+            let commit = async || {
+                let committed =
+                    commits::commit_at_coordinator(&mut client, &from, &self.partitions[place..=place]);
+                client::decided(committed.await).map(drop)
             };
             nemesis.until(&format!("a commit in {}", from.group), commit).await?;
         }

@@ -2,22 +2,21 @@
 
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_suite::targets::Capability;
+use highwater_wire::messages::describe_configs::response::DescribeConfigsResourceResult;
 
+use super::client::{Failure, decided};
 use super::scripts::{BROKER, SETTING_SCRIPTS, TOPICS, other_settings};
 use super::timed_flushes::{self, SCHEDULER};
 use super::topic_settings::describe;
 use super::{Kafka, reconfiguration};
 use crate::workload::scripts::run_apart;
-use crate::workload::{Completed, Nemesis, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Requirement, Stop, Workload};
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     let context = &kafka.shared.context;
-    let completed = if let Err(why) = reconfiguration::is_possible(kafka, nemesis) {
-        Err(why)
-    } else if !nemesis.can(Capability::Processes) {
-        Err("nodes cannot be killed".into())
-    } else {
-        play(kafka, nemesis).await?
+    let completed = match is_possible(kafka, nemesis) {
+        Ok(()) => play(kafka, nemesis).await?,
+        lack => lack,
     };
     if let Err(why) = &completed {
         context.statuses.record_sequence(timed_flushes::NAME, Some(why.clone()));
@@ -26,15 +25,27 @@ pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<
     Ok(())
 }
 
+pub(super) fn is_possible(kafka: &Kafka, nemesis: &Nemesis<'_, Op>) -> Completed {
+    reconfiguration::is_possible(kafka, nemesis)?;
+    if nemesis.can(Capability::Processes) { Ok(()) } else { Err("nodes cannot be killed".into()) }
+}
+
+/// Those of the first node, unless it lacks the API.
+pub(super) async fn broker_settings(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    requirement: Requirement,
+) -> Result<Result<Vec<DescribeConfigsResourceResult>, Failure>, Stop> {
+    let (mut client, node) = (kafka.client("admin"), nemesis.all()[0]);
+    let id = kafka.shared.context.ids[&node].to_string();
+    let attempt = async || decided(describe(&mut client, node, BROKER, &id).await);
+    nemesis.require(requirement, "a broker's settings", attempt).await
+}
+
 async fn play(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<Completed, Stop> {
     kafka.await_health(nemesis).await?;
-    let (context, mut client, nodes) = (&kafka.shared.context, kafka.client("admin"), nemesis.all());
-    let id = context.ids[&nodes[0]].to_string();
-    let is_decided = async || match describe(&mut client, nodes[0], BROKER, &id).await {
-        Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
-        described => Ok(described),
-    };
-    let known = match nemesis.require(TOPICS, "a broker's settings", is_decided).await? {
+    let (context, nodes) = (&kafka.shared.context, nemesis.all());
+    let known = match broker_settings(kafka, nemesis, TOPICS).await? {
         Ok(known) => known,
         Err(lack) => return Ok(Err(lack.to_string().into())),
     };

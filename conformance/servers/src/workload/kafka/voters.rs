@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::Kafka;
 use super::admin::{UPGRADE, update_feature};
-use super::client::{Client, Failure, TIMEOUT, check};
+use super::client::{Client, Failure, TIMEOUT, check, decided};
 use super::scripts::TOPICS;
 use crate::features::Features;
 use crate::wire::describe_quorum;
@@ -160,10 +160,7 @@ async fn change(client: &mut Client, voter: &Voter, adds: bool) -> Result<(), Fa
 impl Changes<'_, '_> {
     async fn play(&mut self) -> Result<Completed, Stop> {
         self.nemesis.messages().inspect(Messages::allow_voter_changes);
-        let is_decided = async || match upgrade(&mut self.client).await {
-            Err(failure) if !failure.is_unsupported() => Err(failure.to_string()),
-            upgraded => Ok(upgraded),
-        };
+        let is_decided = async || decided(upgrade(&mut self.client).await);
         let (first, mut voters) =
             match self.nemesis.require(TOPICS, "the upgrade to kraft.version 1", is_decided).await? {
                 Ok((quorum, voters)) if voters.len() >= 3 => (quorum, voters),

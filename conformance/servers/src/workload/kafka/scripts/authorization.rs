@@ -2,8 +2,6 @@
 //!
 //! A request that is allowed may fail for any other reason, so most name a member or a producer that does not exist.
 
-use std::pin::Pin;
-
 use highwater_conformance_history::kafka::LATEST;
 use highwater_wire::ErrorCode;
 use highwater_wire::acl::AclOperation::{
@@ -23,7 +21,7 @@ use super::acls::Acl;
 use super::cluster::BROKER;
 use super::groups::Member;
 use super::requests::Request;
-use super::script::{LONG_MS, Script};
+use super::script::{Boxed, LONG_MS, Script};
 use super::topics::{SET, creating};
 use super::transactions::Producer;
 use crate::workload::kafka::admin::{GROUP, TOPIC};
@@ -94,7 +92,7 @@ impl Permissions {
         operation: AclOperation,
         versions: &'a [i16],
         request: R,
-    ) -> Pin<Box<dyn Future<Output = Step> + Send + 'a>> {
+    ) -> Boxed<'a, ()> {
         Box::pin(async move {
             for version in versions.iter().map(|it| R::HIGHEST.min(*it)) {
                 let step = self.step(&format!("{:?} up to v{version}", R::API_KEY));

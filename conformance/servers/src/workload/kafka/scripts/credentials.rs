@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use highwater_wire::acl::{AclOperation, AclPermissionType, ResourceType};
 use highwater_wire::codec::Secret;
 use highwater_wire::messages::alter_user_scram_credentials::request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use highwater_wire::messages::create_acls::request::AclCreation;
-use highwater_wire::messages::delete_acls::request::DeleteAclsFilter;
 use highwater_wire::messages::describe_user_scram_credentials::request::UserName;
 use highwater_wire::messages::{
-    AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest,
-    DescribeUserScramCredentialsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, SaslAuthenticateRequest,
+    SaslHandshakeRequest,
 };
 use highwater_wire::{ErrorCode, Str};
 
+use super::acls::{Acl, creating_acls, deleting_acls};
 use super::script::{Script, needs};
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
@@ -160,48 +160,21 @@ pub(super) async fn scram_credentials(s: &mut Script) -> Step {
 /// Without an authorizer, each entry of each version is refused.
 pub(super) async fn disabled_acls(s: &mut Script) -> Step {
     const DISABLED: ErrorCode = ErrorCode::SECURITY_DISABLED;
-    // A literal topic, which a user may read.
-    let (resource_type, pattern, operation, permission_type) = (2, 3, 3, 3);
-    let (name, principal) = (s.name.clone(), Str::from(format!("User:{}", s.name).as_str()));
-    let query = DescribeAclsRequest {
-        resource_type_filter: resource_type,
-        resource_name_filter: Some(name.clone()),
-        operation,
-        permission_type,
-        ..Default::default()
-    };
-    let filter = DeleteAclsFilter {
-        resource_type_filter: resource_type,
-        resource_name_filter: Some(name.clone()),
-        operation,
-        permission_type,
-        ..Default::default()
-    };
-    let creation = AclCreation {
-        resource_type,
-        resource_name: name,
-        resource_pattern_type: pattern,
-        principal,
-        host: "*".into(),
-        operation,
-        permission_type,
-    };
+    let acl = Acl::new(AclPermissionType::Allow, AclOperation::Read, ResourceType::Topic, &s.name);
+    let (query, acls) = (acl.query(), vec![acl; 3]);
     let (code, _) = s.ask("no authorizer", query.clone(), DISABLED).await?;
     // That response alone may be the wrong one. No ACL has this name, so nothing is deleted.
     if !code.is_error() {
-        let (code, _) =
-            s.ask("no authorizer", DeleteAclsRequest { filters: vec![filter.clone()] }, DISABLED).await?;
+        let (code, _) = s.ask("no authorizer", deleting_acls(&acls[..1]), DISABLED).await?;
         needs(code == DISABLED, "brokers without an authorizer")?;
     }
     for version in 1..=3 {
         s.version = Some(version);
         same("the ACLs", s.gets("no authorizer", query.clone(), DISABLED).await?.resources, Vec::new())?;
         s.version = Some(version);
-        let request = CreateAclsRequest { creations: vec![creation.clone(); 2] };
-        let created = s.gets("no authorizer", request, DISABLED).await?.results;
+        let created = s.gets("no authorizer", creating_acls(&acls[..2]), DISABLED).await?.results;
         s.version = Some(version);
-        let request = DeleteAclsRequest { filters: vec![filter.clone(); 3] };
-        let deleted = s.gets("no authorizer", request, DISABLED).await?.filter_results;
+        let deleted = s.gets("no authorizer", deleting_acls(&acls), DISABLED).await?.filter_results;
         let codes = created.iter().map(|it| it.error_code).chain(deleted.iter().map(|it| it.error_code));
         same("the results of two creations and three deletions", codes.collect(), vec![DISABLED.0; 5])?;
     }

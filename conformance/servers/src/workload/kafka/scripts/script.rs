@@ -32,7 +32,7 @@ const EARLY: Duration = Duration::from_millis(100);
 const DELETE_BY_NAME: i16 = 5;
 
 /// Scripts have a thousand requests. Inlining each would take minutes to compile.
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = Step<T>> + Send + 'a>>;
+pub(super) type Boxed<'a, T> = Pin<Box<dyn Future<Output = Step<T>> + Send + 'a>>;
 
 pub(in crate::workload) struct Script {
     pub(super) client: Client,
