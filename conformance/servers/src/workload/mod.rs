@@ -180,6 +180,8 @@ struct Context<T> {
     has_exact_zxids: bool,
     /// The real clusters of a run share it.
     crash_points: crash_points::Played,
+    /// `None` if each cluster plays all scripts.
+    shares: Option<scripts::shares::Shares>,
     /// Whether real clusters run one at a time.
     is_alone: bool,
     /// Clients wait this many times longer between requests, for servers that need much CPU time.

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::left_out::LeftOut;
 use super::scripts::ScriptFailure;
+use super::scripts::shares::Shares;
 use super::sequences::Turns;
 use super::servers::Servers;
 use super::shape::{Shape, draw};
@@ -57,6 +58,7 @@ pub(super) struct Round<'a> {
     /// Whether real clusters run one at a time.
     pub(super) is_alone: bool,
     pub(super) turns: Option<&'a Turns>,
+    pub(super) shares: Option<&'a Shares>,
     /// If there are any, no other sequence is drawn.
     pub(super) sequences: &'a [String],
 }
@@ -171,6 +173,7 @@ pub(super) fn play<W: Workload>(
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
         has_exact_zxids: false,
         crash_points: round.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default(),
+        shares: round.shares.cloned(),
         is_alone: round.is_alone,
         slowdown: if round.is_alone { 2 } else { 1 },
     };

@@ -17,6 +17,7 @@ use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadRe
 use super::left_out::LeftOut;
 use super::recorder::lock;
 use super::round::{self, Played, Round};
+use super::scripts::shares::{self, Shares};
 use super::sequences::Turns;
 use super::{Clusters, Workload, scripts};
 use crate::machine::CORES;
@@ -90,15 +91,17 @@ pub(super) fn run<W: Workload>(
     };
     let in_turn = time.div_duration_f64(longest).ceil().max(1.0);
     let turns = Turns::new(request.seed);
-    let extends = matches!(clusters, Clusters::Launched(_)) && !is_cheap && request.options.time.is_none();
+    let is_default = matches!(clusters, Clusters::Launched(_)) && request.options.time.is_none();
+    let shares = (is_default && at_once >= shares::CLUSTERS_MIN).then(Shares::default);
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,
         has_dedicated_controllers: request.options.dedicated_controllers,
         time: time.div_f64(in_turn),
-        extension: if extends { LONE_EXTENSION } else { Duration::ZERO },
+        extension: if is_default && !is_cheap { LONE_EXTENSION } else { Duration::ZERO },
         is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
+        shares: shares.as_ref(),
         sequences: &request.options.sequences,
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.

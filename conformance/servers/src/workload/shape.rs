@@ -137,6 +137,7 @@ mod tests {
             extension: Duration::ZERO,
             is_alone: false,
             turns: None,
+            shares: None,
             sequences: &[],
         };
         let shape = draw::<Kafka>(&launch, round, &mut Rng::with_seed(1), &Statuses::default());

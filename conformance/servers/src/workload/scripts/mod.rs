@@ -8,6 +8,7 @@
 
 mod attempt;
 mod pending;
+pub(super) mod shares;
 mod stages;
 
 use std::pin::Pin;
@@ -52,6 +53,11 @@ pub(super) trait Scripted: Workload {
     /// How long a stage may take.
     const PATIENCE: std::time::Duration;
 
+    /// Whether clusters may [share](shares) this script out, since their size and their nodes' roles matter little to it.
+    fn is_shared_out(_name: &str, _: Requirement) -> bool {
+        false
+    }
+
     fn context(&self) -> &Context<Self::Op>;
 
     /// `name` is for its topics or znodes.
@@ -64,7 +70,13 @@ pub(super) trait Scripted: Workload {
 }
 
 pub(super) async fn run<W: Scripted>(workload: &W, nemesis: &mut Nemesis<'_, W::Op>) -> Result<(), Stop> {
-    judge(W::SCRIPTS.iter().map(new).collect(), Some(W::SNAPSHOT_SCRIPT), workload, nemesis).await
+    let (context, nodes) = (workload.context(), nemesis.all().len());
+    let is_own = |(place, script): &(usize, Pending<W::Script>)| {
+        let is_shared_out = context.shares.is_some() && W::is_shared_out(&script.name, script.requirement);
+        !is_shared_out || shares::plays(context.seed, nodes, *place)
+    };
+    let own = W::SCRIPTS.iter().map(new).enumerate().filter(is_own).map(|it| it.1).collect();
+    judge(own, Some(W::SNAPSHOT_SCRIPT), workload, nemesis).await
 }
 
 /// Runs scripts that need a cluster which the others could not use.

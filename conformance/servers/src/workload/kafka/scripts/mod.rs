@@ -296,6 +296,11 @@ impl Scripted for Kafka {
     const SNAPSHOT_SCRIPT: &str = "restored-metadata";
     const PATIENCE: Duration = RECOVERY;
 
+    /// The recorded sequences are shared out one by one.
+    fn is_shared_out(name: &str, requirement: Requirement) -> bool {
+        ![TOPICS, REPLICAS].contains(&requirement) && !name.starts_with("recorded-")
+    }
+
     fn context(&self) -> &Context<Op> {
         &self.shared.context
     }

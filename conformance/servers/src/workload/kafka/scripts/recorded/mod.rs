@@ -19,19 +19,19 @@ use super::releases::Advertised;
 use super::script::{LONG_MS, Script, needs};
 use crate::workload::kafka::settings::CONSUMER_SESSION;
 use crate::workload::recorder::lock;
+use crate::workload::scripts::shares::{SHARES, share_of};
 use crate::workload::scripts::{End, PASSED_LATER, Stage, Step, together};
 use placeholders::Placeholders;
 use player::{Pace, Player};
 use recording::{Recording, Sequence};
-
-/// So many consecutive seeds play each sequence once.
-const SHARES: usize = 3;
 
 /// How many sequences of a recording run at once.
 const AT_ONCE: usize = 12;
 
 /// No sequence begins after this time, so that slow brokers finish the stage.
 const TIME: Duration = Duration::from_secs(12);
+
+const NO_TIME: &str = "no cluster had time for all the sequences";
 
 /// For each run of a sequence. In the last, only the nemesis limits the wait for a response.
 const PACES: [Pace; 3] = [
@@ -98,22 +98,23 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
     let end = Instant::now() + TIME * shared.context.slowdown;
     together((0..AT_ONCE).map(|_| replay.begin_all(s.fork(), end)).collect()).await?;
     replay.first_failure()?;
-    if !lock(&replay.left).is_empty() {
-        let what =
-            format!("some recorded sequences about {} (a cluster had no time for them)", recording.subject);
-        shared.context.statuses.leave_out(what);
-    }
+    let (context, subject) = (&shared.context, recording.subject);
+    let is_taken = |index: &usize| {
+        context.shares.as_ref().is_some_and(|it| it.is_taken_by_other(context.seed, subject, *index))
+    };
+    let lack = (!lock(&replay.left).iter().all(is_taken)).then(|| NO_TIME.into());
+    context.statuses.record_script(&format!("recorded-{subject}-share-{}", share_of(context.seed) + 1), lack);
     s.await_stage(Stage::Restarted).await?;
     let unfinished = std::mem::take(&mut *lock(&replay.unfinished));
     together(unfinished.into_iter().map(|(index, player)| replay.resume(index, player)).collect()).await?;
     replay.first_failure()?;
-    let has_played = lock(&shared.replayed).iter().any(|(subject, _)| *subject == recording.subject);
-    needs(has_played, "recorded versions of its APIs")
+    let has_played = lock(&shared.replayed).iter().any(|it| it.0 == subject);
+    needs(has_played || replay.share.iter().any(is_taken), "recorded versions of its APIs")
 }
 
 /// The indexes of a seed's sequences. The next seed with this share begins at its other end, since a slow cluster plays only a part.
 fn share(seed: u64, count: usize) -> Vec<usize> {
-    let share = ((seed % SHARES as u64) as usize..count).step_by(SHARES);
+    let share = (share_of(seed)..count).step_by(SHARES);
     if (seed / SHARES as u64).is_multiple_of(2) { share.rev().collect() } else { share.collect() }
 }
 
@@ -136,6 +137,14 @@ impl Replay {
                     .context
                     .statuses
                     .leave_out(format!("recorded sequences with {api}, which the broker lacks"));
+                continue;
+            }
+            let context = &s.client.shared.context;
+            if context
+                .shares
+                .as_ref()
+                .is_some_and(|it| !it.takes(context.seed, self.recording.subject, index))
+            {
                 continue;
             }
             match self.begin(&mut s, &sequence).await {
