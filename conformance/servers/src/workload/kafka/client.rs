@@ -191,6 +191,11 @@ impl Client {
         }
     }
 
+    /// The same reader, on connections of its own.
+    pub(super) fn fork(&mut self) -> Self {
+        Self { reads_committed: self.reads_committed, ..Self::new(&self.name, &self.shared, self.rng.fork()) }
+    }
+
     /// A client of the nodes' controller ports.
     pub(super) fn peer(&mut self) -> Self {
         Self { is_peer: true, ..Self::new(&self.name, &self.shared, self.rng.fork()) }

@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_conformance_history::kafka::{MAX_TIMESTAMP, Membership, Op};
+use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
 use highwater_wire::ErrorCode;
-use highwater_wire::messages::{DeleteGroupsRequest, FetchRequest, ListOffsetsRequest};
+use highwater_wire::messages::DeleteGroupsRequest;
 use tokio::task::JoinHandle;
 
 use super::client::{Client, Failure, TIMEOUT, at_any_node};
-use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset, range};
+use super::lookups::range;
 use super::producers::write_to_leader;
 use super::read_committed::await_stable;
-use super::readers::{FROM_FOLLOWERS, Position, fetch, wait_at_end};
+use super::readers::wait_at_end;
 use super::sessions::Reader;
 use super::stale_high_watermarks::FollowerWait;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
 use super::txn_producer::TxnProducer;
+use super::whole_logs::{read_as_follower, read_as_leader, read_at_once};
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, authorizer, batches, commits, corruption, hanging,
     last_settings, members, minority, opposite_defaults, other_settings, peers, reassignments,
@@ -26,12 +27,6 @@ use super::{
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Reason, Requirement, Stop, Workload, early_end};
-
-/// How many of a partition's last leader epochs each leader is asked about.
-const EPOCHS_MAX: i32 = 30;
-
-/// How many lookups by time each leader gets for each partition.
-const LOOKUPS: usize = 8;
 
 /// How many of each partition's last records are read again in a fetch session.
 const BACKLOG: i64 = 40;
@@ -279,9 +274,18 @@ impl Ending<'_, '_> {
 
     /// Reads each partition from its leader, unless that node has been read as its leader, and all committed offsets.
     async fn read_from_leaders(&mut self) -> Result<(), Stop> {
+        for partition in &self.partitions {
+            await_stable(&mut self.client, self.nemesis, partition, i64::MAX).await?;
+        }
+        let unled = &self.replicas(|node, leader| leader == Some(node)) - &self.led;
+        let read = async |client: &mut Client, node, partition: &Partition| {
+            let view = partition.newest(client).filter(|view| view.leader == Some(node));
+            let epoch = view.ok_or(Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?.epoch;
+            read_as_leader(client, node, partition, epoch).await
+        };
+        self.led.extend(read_at_once(&mut self.client, self.nemesis, &self.partitions, &unled, read).await?);
         for (place, partition) in self.partitions.iter().enumerate() {
             let (client, led) = (&mut self.client, &mut self.led);
-            await_stable(client, self.nemesis, partition, i64::MAX).await?;
             let read = async || {
                 let Some(view) = partition.newest(client) else { return is_temporary(partition) };
                 let node = view.leader.ok_or("it has no leader")?;
@@ -330,31 +334,37 @@ impl Ending<'_, '_> {
     }
 
     async fn read_from_followers(&mut self) -> Result<(), Stop> {
-        for partition in &self.partitions {
-            let Some(view) = partition.newest(&self.client) else { continue };
-            for &node in view.replicas.iter().filter(|node| Some(**node) != view.leader) {
-                let (client, wait) = (&mut self.client, FollowerWait::new(self.nemesis, node));
-                let read = async || {
-                    if partition.newest(client).is_none() {
-                        return is_temporary(partition);
-                    }
-                    let result = match client.version::<FetchRequest>(node, i16::MAX).await {
-                        Ok(FROM_FOLLOWERS..) => read_all(client, node, partition, None).await,
-                        other => other.map(drop),
-                    };
-                    match result {
-                        // A broker need not serve consumers as a follower. Its copy is read when it leads.
-                        Err(Failure::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER)) => Ok(()),
-                        Err(_) if wait.is_excused(client, partition).await => Ok(()),
-                        result => result.map_err(|failure| failure.to_string()),
-                    }
-                };
-                self.nemesis
-                    .until(&format!("the follower n{node} to return the records of {partition}"), read)
-                    .await?;
-            }
+        let followers = self.replicas(|node, leader| leader != Some(node));
+        let (client, partitions) = (&mut self.client, &self.partitions);
+        let done = read_at_once(client, self.nemesis, partitions, &followers, read_as_follower).await?;
+        for &(place, node) in followers.difference(&done) {
+            let (partition, wait) = (&partitions[place], FollowerWait::new(self.nemesis, node));
+            let read = async || {
+                if partition.newest(client).is_none() {
+                    return is_temporary(partition);
+                }
+                match read_as_follower(client, node, partition).await {
+                    Err(_) if wait.is_excused(client, partition).await => Ok(()),
+                    result => result.map_err(|failure| failure.to_string()),
+                }
+            };
+            self.nemesis
+                .until(&format!("the follower n{node} to return the records of {partition}"), read)
+                .await?;
         }
         Ok(())
+    }
+
+    /// The replicas that `has_role` accepts beside their leader, by their partitions' places.
+    fn replicas(&self, has_role: impl Fn(Node, Option<Node>) -> bool) -> BTreeSet<(usize, Node)> {
+        let mut all = BTreeSet::new();
+        for (place, partition) in self.partitions.iter().enumerate() {
+            let Some(view) = partition.newest(&self.client) else { continue };
+            all.extend(
+                view.replicas.iter().filter(|it| has_role(**it, view.leader)).map(|node| (place, *node)),
+            );
+        }
+        all
     }
 
     /// Stops the other replicas of a partition that the node has not led, one by one, and starts them again.
@@ -434,62 +444,4 @@ impl Ending<'_, '_> {
 /// For a partition that no node lists.
 fn is_temporary(partition: &Partition) -> Result<(), String> {
     partition.topic.contains(admin::TEMPORARY).then_some(()).ok_or_else(|| "no node lists it".to_owned())
-}
-
-/// Reads a node's replica, from the leader's log start offset to the leader's end offset.
-pub(super) async fn read_all(
-    client: &mut Client,
-    node: Node,
-    partition: &Partition,
-    epoch: Option<i32>,
-) -> Result<(), Failure> {
-    let (mut offset, end) = range(client, partition).await?;
-    // A DeleteRecords that timed out may have reached only this replica.
-    if node != partition.known_leader(client)?.0 {
-        offset = offset.max(partition.start());
-    }
-    while offset < end {
-        let bytes = client.rng.choice([8192, 65_536, 1 << 20]).unwrap_or_default();
-        let progress = fetch(client, node, partition, Position { offset, epoch, bytes }).await?;
-        if progress.next == offset {
-            let high_watermark = progress.high_watermark;
-            return Err(Failure::NoResponse(format!(
-                "Fetch from offset {offset} returns no records and a high watermark of {high_watermark}, but the log ends at {end}"
-            )));
-        }
-        offset = progress.next;
-    }
-    Ok(())
-}
-
-async fn read_as_leader(
-    client: &mut Client,
-    node: Node,
-    partition: &Partition,
-    epoch: Option<i32>,
-) -> Result<(), Failure> {
-    read_all(client, node, partition, epoch).await?;
-    if partition.topic.contains(admin::TEMPORARY) {
-        return Ok(());
-    }
-    let (now, age_ms) =
-        (crate::client::now(), i64::try_from(client.shared.context.recorder.now() / 1000).unwrap_or(0));
-    for _ in 0..LOOKUPS {
-        let time = now - client.rng.i64(0..=age_ms);
-        list_offset(client, node, partition, time, epoch).await?;
-    }
-    if client.version::<ListOffsetsRequest>(node, i16::MAX).await? >= WITH_MAX_TIMESTAMP {
-        list_offset(client, node, partition, MAX_TIMESTAMP, epoch).await?;
-    }
-    let epoch = epoch.unwrap_or(0);
-    for earlier in (epoch - EPOCHS_MAX).max(0)..epoch {
-        match end_of_epoch(client, node, partition, earlier).await {
-            Err(failure) if failure.is_unsupported() => {
-                client.leave_out("OffsetForLeaderEpoch", &failure);
-                return Ok(());
-            }
-            result => _ = result?,
-        }
-    }
-    Ok(())
 }

@@ -7,9 +7,9 @@ use highwater_wire::ErrorCode;
 
 use super::admin;
 use super::client::{Client, Failure, at_any_node};
-use super::ending::read_all;
 use super::lookups::range;
 use super::topics::{NewTopic, Partition, Policy, create_topic};
+use super::whole_logs::read_all;
 use crate::workload::disk::is_log;
 use crate::workload::{Nemesis, Requirement, Stop};
 

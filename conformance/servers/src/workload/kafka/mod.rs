@@ -51,6 +51,7 @@ mod txn_producer;
 mod unregistration;
 mod view;
 mod voters;
+mod whole_logs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -11,9 +11,8 @@ use crate::workload::kafka::epochs::{LAST_EPOCH, advance, aged_ids};
 use crate::workload::kafka::support::first_transactional_id;
 use crate::workload::scripts::{End, Stage, Step, same};
 
-/// How long a script uses up epochs. If it runs again, none were used up for it.
-const FIRST_AGEING: Duration = Duration::from_secs(10);
-const REPEATED_AGEING: Duration = Duration::from_secs(20);
+/// How long a script uses up the epochs that were left after the faults.
+const AGEING: Duration = Duration::from_secs(20);
 
 impl Script {
     /// A fork with a transactional id that is the same in each attempt.
@@ -49,7 +48,7 @@ impl Producer {
     }
 
     async fn in_last_epoch(s: &mut Script, timeout_ms: i32) -> Step<Self> {
-        let until = Instant::now() + if s.attempt.is_repeated() { REPEATED_AGEING } else { FIRST_AGEING };
+        let until = Instant::now() + AGEING;
         let mut epoch = Self::newest(s).await?.epoch;
         while epoch != LAST_EPOCH - 1 {
             if Instant::now() > until {
