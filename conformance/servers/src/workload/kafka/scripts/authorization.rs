@@ -99,7 +99,7 @@ impl Permissions {
                 let node = s.client.any_node();
                 s.version = Some(version);
                 let Some((code, _)) = s.once(node, request.clone(), LONG_MS).await? else {
-                    s.attempt.disturb();
+                    s.attempt.note_disconnection();
                     return Err(wrong(&step, &"no response", &"a response"));
                 };
                 self.judge(&step, operation, code)?;

@@ -44,7 +44,7 @@ impl Script {
         self.attempt.rely_on_leader();
         let code = self.once(leader, write, LONG_MS).await?.map(|(code, _)| code);
         if code.is_none() {
-            self.attempt.disturb();
+            self.attempt.note_disconnection();
         }
         same(&format!("the result of Produce for {step}"), code, Some(ErrorCode::NOT_ENOUGH_REPLICAS))
     }
