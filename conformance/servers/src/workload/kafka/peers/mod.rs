@@ -45,7 +45,7 @@ use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 use tokio::time::Instant;
 
 use super::Kafka;
-use super::client::{Client, Failure, TIMEOUT};
+use super::client::{Client, Failure, TIMEOUT, decided};
 use super::voters::{cluster_id, describe};
 use crate::features::api_versions;
 use crate::workload::disk::{PLAYED_ERRORS, PLAYED_RENAMES};
@@ -410,11 +410,10 @@ impl Peers<'_, '_> {
     /// Asks the only node that runs. A request to the quorum may be repeated, so it is until the node responds.
     async fn ask<R: QuorumRequest>(&mut self, request: R) -> Result<Reply, Halt> {
         let (client, node) = (&mut self.client, self.cluster.node);
-        let attempt = async || match client.ask(node, request.clone(), i16::MAX, TIMEOUT).await {
-            Err(failure) if failure.is_unsupported() => Ok(Err(Halt::LeftOut(failure.to_string()))),
-            response => response.map(|it| Ok(R::reply(it))).map_err(|failure| failure.to_string()),
-        };
-        self.nemesis.until(&format!("a response to {:?} at n{node}", R::API_KEY), attempt).await?
+        let attempt = async || decided(client.ask(node, request.clone(), i16::MAX, TIMEOUT).await);
+        let response =
+            self.nemesis.until(&format!("a response to {:?} at n{node}", R::API_KEY), attempt).await?;
+        response.map(R::reply).map_err(|failure| Halt::LeftOut(failure.to_string()))
     }
 
     fn require(&self, requirement: Requirement, holds: bool, found: &str) -> Result<(), Halt> {
