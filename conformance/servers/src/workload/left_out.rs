@@ -9,6 +9,7 @@ const NAMED_MAX: usize = 4;
 /// What is played, as the report calls it.
 pub(super) const SCRIPT: &str = "script";
 pub(super) const SEQUENCE: &str = "sequence";
+pub(super) const RECORDED: &str = "recorded sequence";
 
 /// Why a cluster left something out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub(super) enum Reason {
     Needs(String),
     /// The cluster played other sequences instead.
     NotDrawn,
+    /// The cluster was to play it, and did not get to its end.
+    Unfinished,
     Other(String),
 }
 
@@ -29,7 +32,7 @@ impl Reason {
     fn progress(&self) -> u8 {
         match self {
             Self::Needs(_) => 0,
-            Self::NotDrawn => 1,
+            Self::NotDrawn | Self::Unfinished => 1,
             Self::Other(_) => 2,
         }
     }
@@ -52,6 +55,7 @@ impl fmt::Display for Reason {
         match self {
             Self::Needs(what) => write!(f, "{what} is needed"),
             Self::NotDrawn => f.write_str("never drawn; try another --seed or a longer --workload-time"),
+            Self::Unfinished => f.write_str("no cluster had time to finish"),
             Self::Other(why) => f.write_str(why),
         }
     }
@@ -79,6 +83,10 @@ impl LeftOut {
             }
             None => _ = self.played.insert((kind, name.to_owned())),
         }
+    }
+
+    pub(super) fn has_played(&self, kind: &'static str, name: &str) -> bool {
+        self.played.contains(&(kind, name.to_owned()))
     }
 
     /// Adds another cluster's.
@@ -151,6 +159,26 @@ mod tests {
             all.record(SCRIPT, "a", Some(reason));
         }
         assert_eq!(all.notes(), ["left out: the script a (too slow)"]);
+    }
+
+    #[test]
+    fn recorded_sequence_is_named_until_a_cluster_has_passed_it() {
+        let (mut taker, mut other) = (LeftOut::default(), LeftOut::default());
+        for name in ["passed", "begun", "lacking"] {
+            taker.record(RECORDED, name, Some(Reason::Unfinished));
+            other.record(RECORDED, name, Some(Reason::Unfinished));
+        }
+        taker.record(RECORDED, "passed", None);
+        taker.record(RECORDED, "lacking", Some("the broker lacks Fetch v4".into()));
+        assert!(taker.has_played(RECORDED, "passed") && !taker.has_played(RECORDED, "begun"));
+        other.merge(taker);
+        assert_eq!(
+            other.notes(),
+            [
+                "left out: the recorded sequence begun (no cluster had time to finish)",
+                "left out: the recorded sequence lacking (the broker lacks Fetch v4)"
+            ]
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::Requirement;
-use super::left_out::{LeftOut, Reason, SCRIPT, SEQUENCE};
+use super::left_out::{LeftOut, RECORDED, Reason, SCRIPT, SEQUENCE};
 use super::recorder::lock;
 use super::scripts::ScriptFailure;
 
@@ -115,6 +115,15 @@ impl Statuses {
     /// The same for a sequence of faults.
     pub(super) fn record_sequence(&self, sequence: &str, reason: Option<Reason>) {
         lock(&self.0).left_out.record(SEQUENCE, sequence, reason);
+    }
+
+    /// The same for a recorded sequence, which counts as played only once it has passed.
+    pub(super) fn record_replay(&self, sequence: &str, reason: Option<Reason>) {
+        lock(&self.0).left_out.record(RECORDED, sequence, reason);
+    }
+
+    pub(super) fn has_replayed(&self, sequence: &str) -> bool {
+        lock(&self.0).left_out.has_played(RECORDED, sequence)
     }
 
     pub(super) fn left_out(&self) -> LeftOut {

@@ -53,7 +53,7 @@ mod view;
 mod voters;
 mod whole_logs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -137,8 +137,6 @@ struct Shared {
     faults: Notify,
     /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
     creations: Semaphore,
-    /// The recorded sequences that have passed, by subject and index. Another attempt leaves them out.
-    replayed: Mutex<BTreeSet<(&'static str, usize)>>,
 }
 
 impl Shared {
@@ -389,7 +387,6 @@ impl Workload for Kafka {
             unexpected: Mutex::default(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
-            replayed: Mutex::default(),
         };
         let mut kafka = Self {
             shared: Arc::new(shared),

@@ -11,23 +11,18 @@ pub(in crate::workload) const SHARES: usize = 3;
 /// With fewer clusters at once, some share could be in none that has three voters.
 pub(in crate::workload) const CLUSTERS_MIN: usize = 2 * SHARES;
 
-/// The seed of the cluster that has begun each recorded sequence, by its subject and index. Clones share it.
+/// The seed of the cluster that has begun each recorded sequence, by its name. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(in crate::workload) struct Shares(Arc<Mutex<BTreeMap<(&'static str, usize), u64>>>);
+pub(in crate::workload) struct Shares(Arc<Mutex<BTreeMap<String, u64>>>);
 
 impl Shares {
     /// Whether this cluster is to play a recorded sequence. The first to ask is, also in later attempts.
-    pub(in crate::workload) fn takes(&self, seed: u64, subject: &'static str, index: usize) -> bool {
-        *lock(&self.0).entry((subject, index)).or_insert(seed) == seed
+    pub(in crate::workload) fn takes(&self, seed: u64, sequence: &str) -> bool {
+        *lock(&self.0).entry(sequence.to_owned()).or_insert(seed) == seed
     }
 
-    pub(in crate::workload) fn is_taken_by_other(
-        &self,
-        seed: u64,
-        subject: &'static str,
-        index: usize,
-    ) -> bool {
-        lock(&self.0).get(&(subject, index)).is_some_and(|other| *other != seed)
+    pub(in crate::workload) fn is_taken_by_other(&self, seed: u64, sequence: &str) -> bool {
+        lock(&self.0).get(sequence).is_some_and(|other| *other != seed)
     }
 }
 
@@ -57,10 +52,10 @@ mod tests {
     #[test]
     fn recorded_sequence_stays_with_the_cluster_that_began_it() {
         let shares = Shares::default();
-        assert!(!shares.is_taken_by_other(4, "groups", 7));
-        assert!(shares.takes(1, "groups", 7));
-        assert!(!shares.clone().takes(4, "groups", 7) && shares.is_taken_by_other(4, "groups", 7));
-        assert!(shares.takes(1, "groups", 7) && !shares.is_taken_by_other(1, "groups", 7));
-        assert!(shares.takes(4, "groups", 8) && shares.takes(4, "topics", 7));
+        assert!(!shares.is_taken_by_other(4, "groups-7"));
+        assert!(shares.takes(1, "groups-7"));
+        assert!(!shares.clone().takes(4, "groups-7") && shares.is_taken_by_other(4, "groups-7"));
+        assert!(shares.takes(1, "groups-7") && !shares.is_taken_by_other(1, "groups-7"));
+        assert!(shares.takes(4, "groups-8") && shares.takes(4, "topics-7"));
     }
 }

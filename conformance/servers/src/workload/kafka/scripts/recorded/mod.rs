@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::releases::Advertised;
 use super::script::{LONG_MS, Script, needs};
+use crate::workload::Reason;
 use crate::workload::kafka::settings::CONSUMER_SESSION;
 use crate::workload::recorder::lock;
 use crate::workload::scripts::shares::{SHARES, share_of};
@@ -30,8 +31,6 @@ const AT_ONCE: usize = 12;
 
 /// No sequence begins after this time, so that slow brokers finish the stage.
 const TIME: Duration = Duration::from_secs(12);
-
-const NO_TIME: &str = "no cluster had time for all the sequences";
 
 /// For each run of a sequence. In the last, only the nemesis limits the wait for a response.
 const PACES: [Pace; 3] = [
@@ -89,27 +88,28 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
             .push((format!("$topic{number}"), hex::encode(topic.partition.id.0.to_be_bytes()).into()));
     }
     let (advertised, shared) = (s.advertised().await?, Arc::clone(&s.client.shared));
-    let mut share = share(shared.context.seed, recording.len());
-    share.retain(|index| !lock(&shared.replayed).contains(&(recording.subject, *index)));
+    let (context, statuses) = (&shared.context, &shared.context.statuses);
+    let mut share = share(context.seed, recording.len());
+    share.retain(|index| !statuses.has_replayed(&recording.names[*index]));
+    for index in &share {
+        statuses.record_replay(&recording.names[*index], Some(Reason::Unfinished));
+    }
     let (left, (unfinished, failures)) = (Mutex::new(share.clone()), Default::default());
     let replay = Replay { recording, advertised, placeholders, share, left, unfinished, failures };
 
     s.await_stage(Stage::Busy).await?;
-    let end = Instant::now() + TIME * shared.context.slowdown;
+    let end = Instant::now() + TIME * context.slowdown;
     together((0..AT_ONCE).map(|_| replay.begin_all(s.fork(), end)).collect()).await?;
     replay.first_failure()?;
-    let (context, subject) = (&shared.context, recording.subject);
-    let is_taken = |index: &usize| {
-        context.shares.as_ref().is_some_and(|it| it.is_taken_by_other(context.seed, subject, *index))
-    };
-    let lack = (!lock(&replay.left).iter().all(is_taken)).then(|| NO_TIME.into());
-    context.statuses.record_script(&format!("recorded-{subject}-share-{}", share_of(context.seed) + 1), lack);
     s.await_stage(Stage::Restarted).await?;
     let unfinished = std::mem::take(&mut *lock(&replay.unfinished));
     together(unfinished.into_iter().map(|(index, player)| replay.resume(index, player)).collect()).await?;
     replay.first_failure()?;
-    let has_played = lock(&shared.replayed).iter().any(|it| it.0 == subject);
-    needs(has_played || replay.share.iter().any(is_taken), "recorded versions of its APIs")
+    let is_played = |name: &String| {
+        statuses.has_replayed(name)
+            || context.shares.as_ref().is_some_and(|it| it.is_taken_by_other(context.seed, name))
+    };
+    needs(recording.names.iter().any(is_played), "recorded versions of its APIs")
 }
 
 /// The indexes of a seed's sequences. The next seed with this share begins at its other end, since a slow cluster plays only a part.
@@ -130,21 +130,13 @@ impl Replay {
 
     async fn begin_all(&self, mut s: Script, end: Instant) -> Step {
         while let Some(index) = self.next(end) {
+            let (context, name) = (&s.client.shared.context, &self.recording.names[index]);
             let sequence = self.recording.sequence(index);
             if let Some(api) = self.missing_api(&sequence) {
-                s.client
-                    .shared
-                    .context
-                    .statuses
-                    .leave_out(format!("recorded sequences with {api}, which the broker lacks"));
+                context.statuses.record_replay(name, Some(format!("the broker lacks {api}").into()));
                 continue;
             }
-            let context = &s.client.shared.context;
-            if context
-                .shares
-                .as_ref()
-                .is_some_and(|it| !it.takes(context.seed, self.recording.subject, index))
-            {
+            if context.shares.as_ref().is_some_and(|it| !it.takes(context.seed, name)) {
                 continue;
             }
             match self.begin(&mut s, &sequence).await {
@@ -205,7 +197,7 @@ impl Replay {
     }
 
     async fn pass(&self, index: usize, player: Player) {
-        lock(&player.script.client.shared.replayed).insert((self.recording.subject, index));
+        player.script.client.shared.context.statuses.record_replay(&self.recording.names[index], None);
         player.script.delete_own_topics().await;
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct Recording {
     pub(super) layouts: Layouts,
     /// One for each sequence. Parsed, they take many times the memory.
     lines: Vec<String>,
+    /// What the report calls each, such as `groups-831`.
+    pub(super) names: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -34,6 +36,12 @@ pub(super) struct Sequence {
     /// How many steps come before the restart.
     pub(super) restart: usize,
     pub(super) steps: Vec<Exchange>,
+}
+
+/// A [`Sequence`] without its steps.
+#[derive(Deserialize)]
+struct Seeded {
+    seed: u32,
 }
 
 /// A request, its response, or both.
@@ -72,7 +80,9 @@ impl Recording {
         let bytes = decompress(Codec::Gzip, file, DECOMPRESSED_MAX).expect(VALID);
         let mut lines = str::from_utf8(&bytes).expect(VALID).lines();
         let layouts = serde_json::from_str(lines.next().expect(VALID)).expect(VALID);
-        Self { subject, layouts, lines: lines.map(str::to_owned).collect() }
+        let lines = Vec::from_iter(lines.map(str::to_owned));
+        let seeds = lines.iter().map(|line| serde_json::from_str::<Seeded>(line).expect(VALID).seed);
+        Self { subject, layouts, names: seeds.map(|seed| format!("{subject}-{seed}")).collect(), lines }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -92,6 +102,7 @@ mod tests {
     fn each_step_has_layouts_and_each_late_response_a_request() {
         for recording in [&GROUPS, &TRANSACTIONS, &RECORDS, &TOPICS] {
             assert!(recording.len() >= super::super::SHARES);
+            assert_eq!(std::collections::BTreeSet::from_iter(&recording.names).len(), recording.len());
             for Sequence { steps, restart, .. } in (0..recording.len()).map(|index| recording.sequence(index))
             {
                 for (number, step) in steps.iter().enumerate() {
