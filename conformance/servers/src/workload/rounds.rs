@@ -19,7 +19,7 @@ use super::recorder::lock;
 use super::round::{self, Played, Round};
 use super::scripts::shares::{self, Shares};
 use super::sequences::Turns;
-use super::{Clusters, Workload, scripts};
+use super::{Clusters, Workload, scripts, shape};
 use crate::machine::CORES;
 use crate::nodes::Logs;
 
@@ -106,6 +106,12 @@ pub(super) fn run<W: Workload>(
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.
     let count = (in_turn as u64).saturating_mul(if is_simulated { 1 } else { at_once as u64 });
+    let draws_sizes = round.nodes.is_none() && !round.has_dedicated_controllers;
+    let swap = shape::swap_for_single_node(request.seed, at_once).filter(|_| shares.is_some() && draws_sizes);
+    let seed_of = |number: u64| match (request.seed.wrapping_add(number), swap) {
+        (seed, Some((replaced, single))) if seed == replaced => single,
+        (seed, _) => seed,
+    };
 
     // The rounds from `end` on are not needed. After a failure, simulated rounds with lower seeds still finish.
     let (results, next, end) = (Mutex::new(Vec::new()), AtomicU64::new(0), AtomicU64::new(count));
@@ -114,7 +120,7 @@ pub(super) fn run<W: Workload>(
     let work = || {
         while let Some(number) = Some(next.fetch_add(1, Relaxed)).filter(|number| goes_on(*number)) {
             request.observer.progress(&format!("cluster {} of {count}", number + 1));
-            let seed = request.seed.wrapping_add(number);
+            let seed = seed_of(number);
             let played =
                 round::play::<W>(clusters, Round { seed, ..round }, request.observer, &|| goes_on(number));
             if is_simulated && number >= end.load(Relaxed) {
@@ -144,7 +150,7 @@ pub(super) fn run<W: Workload>(
     } else if at_once > 1 && request.observer.goes_on() {
         repeat_alone(&mut results, |number| {
             request.observer.progress(&format!("cluster {} of {count}, alone", number + 1));
-            let seed = request.seed.wrapping_add(number);
+            let seed = seed_of(number);
             let played = round::play::<W>(clusters, Round { seed, ..round }, request.observer, &|| {
                 request.observer.goes_on()
             })?;

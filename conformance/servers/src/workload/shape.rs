@@ -6,6 +6,7 @@ use fastrand::Rng;
 use highwater_conformance_suite::targets::Fault;
 
 use super::round::Round;
+use super::scripts::shares::share_of;
 use super::{Statuses, Workload};
 use crate::Launch;
 use crate::launch::file::Feature;
@@ -37,13 +38,26 @@ impl Shape {
     }
 }
 
+fn place_of(seed: u64) -> usize {
+    (seed % SIZES.len() as u64) as usize
+}
+
+/// Some checks need a single node. If none of these seeds draws one, this gives a seed to replace, and the next that does.
+/// Both have the same share of the scripts.
+pub(super) fn swap_for_single_node(first: u64, count: usize) -> Option<(u64, u64)> {
+    let seeds = (0..).map(|number| first.wrapping_add(number));
+    let (place, single) = seeds.clone().enumerate().find(|(_, seed)| SIZES[place_of(*seed)].0 == 1)?;
+    let replaced = seeds.take(count).filter(|seed| share_of(*seed) == share_of(single)).last()?;
+    (place >= count).then_some((replaced, single))
+}
+
 pub(super) fn draw<W: Workload>(
     launch: &Launch,
     round: Round<'_>,
     rng: &mut Rng,
     statuses: &Statuses,
 ) -> Result<Shape, Fault> {
-    let place = (round.seed % SIZES.len() as u64) as usize;
+    let place = place_of(round.seed);
     let ((drawn, voters), dedicated) = (SIZES[place], dedicated_size(launch, round, place)?);
     let size = dedicated.or(round.nodes.map(usize::from)).unwrap_or_else(|| launch.nearest_size(drawn));
     let controllers = if dedicated.is_some() { CONTROLLERS } else { 0 };
@@ -121,6 +135,7 @@ mod tests {
     use std::time::Duration;
 
     use super::super::kafka::Kafka;
+    use super::super::scripts::shares::{CLUSTERS_MIN, SHARES};
     use super::*;
 
     const ALLOWED: &str = "capabilities = ['dedicated-controllers']";
@@ -144,6 +159,22 @@ mod tests {
         let shape = shape.map_err(|fault| fault.to_string())?;
         let controllers = shape.ids.iter().filter(|id| !shape.serves(**id)).count();
         Ok([controllers, shape.non_voters.len(), shape.ids.len() - controllers - shape.non_voters.len()])
+    }
+
+    #[test]
+    fn default_run_has_a_single_node_and_each_share_on_three_voters() {
+        assert_eq!([1, 7].map(|first| swap_for_single_node(first, CLUSTERS_MIN)), [None, Some((11, 14))]);
+        for (first, count) in (0..24).flat_map(|first| (CLUSTERS_MIN..=13).map(move |count| (first, count))) {
+            let swap = swap_for_single_node(first, count);
+            let seeds =
+                (first..).take(count).map(|seed| swap.filter(|it| it.0 == seed).map_or(seed, |it| it.1));
+            let clusters = Vec::from_iter(seeds.map(|seed| (seed, SIZES[place_of(seed)].1)));
+            // The command that repeats a failure begins with its seed.
+            assert_eq!(clusters[0].0, first);
+            assert!(clusters.iter().any(|it| it.1 == 1), "{clusters:?}");
+            let has_share = |share| clusters.iter().any(|it| share_of(it.0) == share && it.1 >= 3);
+            assert!((0..SHARES).all(has_share), "{clusters:?}");
+        }
     }
 
     #[test]
