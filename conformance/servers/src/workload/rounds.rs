@@ -62,8 +62,10 @@ struct Totals {
     left_out: LeftOut,
     /// One for each clause, and for each kind of cycle.
     warnings: BTreeMap<&'static str, String>,
-    /// Why a cluster did not start.
-    fault: Option<Fault>,
+    /// The seed of the first cluster that did not start, and why.
+    unstarted: Option<(u64, Fault)>,
+    /// Why some rounds have no result, if all that began have started.
+    early_end: Option<&'static str>,
 }
 
 pub(super) fn run<W: Workload>(
@@ -132,8 +134,8 @@ pub(super) fn run<W: Workload>(
                 Some((None, None)) => count,
                 _ if is_simulated => number + 1,
                 // Those that have begun may still find a violation.
-                Some((None, Some(_))) => next.load(Relaxed),
-                _ => 0,
+                Some((None, Some(_))) | None => next.load(Relaxed),
+                Some((Some(_), _)) => 0,
             };
             end.fetch_min(needed, Relaxed);
             lock(&results).push((number, judged));
@@ -160,12 +162,12 @@ pub(super) fn run<W: Workload>(
     for (number, judged) in results {
         match judged {
             Ok(judged) => totals.add(number, judged),
-            Err(fault) => _ = totals.fault.get_or_insert(fault),
+            Err(fault) => _ = totals.unstarted.get_or_insert((seed_of(number), fault)),
         }
     }
     if totals.sizes.len() as u64 != count {
-        let why = if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" };
-        totals.fault.get_or_insert(Fault::Broken(why.to_owned()));
+        totals.early_end =
+            Some(if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" });
     }
     let unplayed = round.sequences.iter().find_map(|name| totals.left_out.why_unplayed(name));
     let mut report = totals.finish()?;
@@ -213,11 +215,16 @@ impl Totals {
     }
 
     fn finish(mut self) -> Result<WorkloadReport, Fault> {
-        match self.fault {
-            Some(fault) if self.sizes.is_empty() => return Err(fault),
-            Some(Fault::Broken(why)) => _ = self.report.inconclusive.get_or_insert(why),
-            Some(fault) => _ = self.report.inconclusive.get_or_insert(fault.to_string()),
-            None => {}
+        match (self.unstarted, self.early_end) {
+            (Some((_, fault)), _) if self.sizes.is_empty() => return Err(fault),
+            (None, Some(why)) if self.sizes.is_empty() => return Err(Fault::Broken(why.to_owned())),
+            (Some((seed, fault)), _) => {
+                let why = if let Fault::Broken(why) = fault { why } else { fault.to_string() };
+                let why = format!("seed {seed}: the cluster did not start: {why}");
+                self.report.notes.extend(self.report.inconclusive.replace(why));
+            }
+            (None, Some(why)) => _ = self.report.inconclusive.get_or_insert_with(|| why.to_owned()),
+            (None, None) => {}
         }
         self.sizes.sort_unstable();
         let sizes: Vec<String> = self.sizes.iter().map(|(_, size)| size.to_string()).collect();
@@ -410,6 +417,17 @@ mod tests {
         });
         results.into_iter().for_each(|(number, judged)| totals.add(number, judged.unwrap()));
         (repeated, totals.report.failure.is_some(), totals.report.inconclusive.is_some())
+    }
+
+    #[test]
+    fn cluster_that_did_not_start_is_the_reason_even_if_another_has_one() {
+        let unstarted = Some((3, Fault::Broken("n4 exited".to_owned())));
+        let mut totals =
+            Totals { unstarted, early_end: Some("the run was interrupted"), ..Totals::default() };
+        totals.add(0, overloaded(3));
+        let report = totals.finish().unwrap();
+        assert_eq!(report.inconclusive.as_deref(), Some("seed 3: the cluster did not start: n4 exited"));
+        assert_eq!(report.notes, ["slow"]);
     }
 
     #[test]
