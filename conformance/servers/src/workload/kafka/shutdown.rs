@@ -66,6 +66,10 @@ async fn hand_over(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), S
             return Ok(());
         };
         nemesis.add_rule(&format!("delay 400ms all Fetch response to n{late} topic=__cluster_metadata"))?;
+        // A refusal is no permission to exit.
+        nemesis.add_rule(&format!(
+            "error REQUEST_TIMED_OUT BrokerHeartbeat request from n{stopping} shut-down=yes"
+        ))?;
         let has_exited = nemesis.stop(stopping).await?;
         view::refresh(&kafka.shared).await;
         let stale = {
