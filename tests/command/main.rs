@@ -10,6 +10,7 @@ mod compare;
 mod conformance;
 mod controllers;
 mod coordination;
+mod exits;
 mod explain;
 mod files;
 mod flags;

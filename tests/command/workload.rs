@@ -6,9 +6,9 @@ use std::process::Output;
 
 use crate::support::{command, contains, ends, fed, prints, scratch, text, utf8};
 
-const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
+pub(crate) const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
 const COORDINATION: &str = include_str!("../../conformance/launch/coordination.toml");
-const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
+pub(crate) const START: &str = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
 const LOST_RECORD: &str = include_str!("../formats/v8/histories/kafka.jsonl");
 
 /// Runs the workload on one broker that `script` starts, in `home`. The only faults are kills.

@@ -85,6 +85,7 @@ impl Starter {
             is_dynamic: false,
             non_voters: self.non_voters.clone(),
             has_dedicated_controllers: false,
+            judges_exits: true,
         }
     }
 
@@ -138,6 +139,7 @@ impl Starter {
             is_dynamic: false,
             non_voters: Vec::new(),
             has_dedicated_controllers: false,
+            judges_exits: false,
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;

@@ -132,9 +132,9 @@ impl Cluster {
         self.runtime.block_on(what(&mut self.wire))
     }
 
-    /// Passes a fault through, and prevents reuse of the nodes if it shows that the target is broken.
+    /// Passes a fault through, and prevents reuse of the nodes if it shows that the target is broken or has failed.
     fn spoiled(&mut self, fault: Fault) -> Fault {
-        self.is_clean &= !matches!(fault, Fault::Broken(_));
+        self.is_clean &= !matches!(fault, Fault::Broken(_) | Fault::Violated(_));
         fault
     }
 

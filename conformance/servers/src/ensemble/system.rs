@@ -136,7 +136,7 @@ impl Ensemble {
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
         let waiting = self.holds.as_ref().map_or(0, |holds| holds.waiting_at(node));
         let done = nodes.inject(node, injection);
-        self.is_clean &= !matches!(done, Err(Fault::Broken(_)));
+        self.is_clean &= !matches!(done, Err(Fault::Broken(_) | Fault::Violated(_)));
         done?;
         match injection {
             Injection::Start | Injection::Wipe if waiting > 0 => self.let_start(node, waiting),

@@ -97,6 +97,11 @@ impl Launch {
         parsed().map_err(|why: String| format!("{origin}: {why}"))
     }
 
+    /// Whether a first cluster has served, which shows that the command works.
+    pub(crate) fn has_started(&self) -> bool {
+        self.footprint.get().is_some()
+    }
+
     /// The product's name in reports.
     pub fn name(&self) -> &str {
         &self.name

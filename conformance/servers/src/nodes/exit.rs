@@ -4,6 +4,17 @@ use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use highwater_conformance_suite::targets::Fault;
+
+use super::Nodes;
+use crate::launch::scope::ProcessRef;
+
+pub(crate) const KEEPS_RUNNING: (&str, &str) = ("clients/recovery/2", "that a node exits only when told to");
+
+/// A node that exits later than this after it got ready may have given up waiting for the others.
+const PROMPT: Duration = Duration::from_secs(5);
 
 const SIGKILL: i32 = 9;
 
@@ -31,6 +42,35 @@ impl From<ExitStatus> for Exit {
             _ => Self::Other,
         }
     }
+}
+
+impl Nodes {
+    /// A violation, unless the launch file or the machine may be the cause.
+    pub(super) fn judge_exit(&self, who: ProcessRef, status: ExitStatus) -> Fault {
+        let found = match self.instance(who).died(status, !self.is_used) {
+            Fault::Broken(found) if self.judges_exits && matches!(who, ProcessRef::Node(_)) => found,
+            fault => return fault,
+        };
+        let is_prompt = self.ready_at.get(&who).is_some_and(|at| at.elapsed() < PROMPT);
+        let is_at_fault = match Exit::from(status) {
+            Exit::Killed => false,
+            _ if self.is_used => true,
+            _ if !self.launch.has_started() => false,
+            Exit::Crashed => true,
+            // A new node may refuse its role before it is ready, and a setting at any time.
+            Exit::Other => tells_of_panic(&found) || is_prompt && self.layout.settings.is_empty(),
+        };
+        if !is_at_fault || tells_of_taken_port(&found) {
+            return Fault::Broken(found);
+        }
+        let (clause, expected) = KEEPS_RUNNING;
+        Fault::Violated(format!("{clause}: found {found}; expected {expected}"))
+    }
+}
+
+/// Whether a node's last lines have a panic of Rust or Go. Either exits with an ordinary code.
+fn tells_of_panic(text: &str) -> bool {
+    text.contains(" panicked at ") || text.contains("| panic: ")
 }
 
 /// Whether a message or log says that a port was in use. An id, a name or a lock can be in use too.

@@ -32,7 +32,7 @@ use crate::launch::{CLIENT, CONTROLLER};
 use crate::power_loss::Lost;
 use crate::{Launch, Place};
 use cuts::Cuts;
-pub(crate) use exit::{AllowedExits, Exit, tells_of_taken_port};
+pub(crate) use exit::{AllowedExits, Exit, KEEPS_RUNNING, tells_of_taken_port};
 pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use logs::Logs;
@@ -63,6 +63,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) non_voters: Vec<i32>,
     /// Whether the others are only controllers.
     pub(crate) has_dedicated_controllers: bool,
+    /// Whether [`Nodes::check`] may report a node's exit as a violation. A workload decides that itself.
+    pub(crate) judges_exits: bool,
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.
@@ -85,6 +87,10 @@ pub(crate) struct Nodes {
     /// How the process ended that [`Self::check`] last reported.
     pub(crate) exit: Option<Exit>,
     pub(crate) allowed_exits: AllowedExits,
+    /// See [`Plan::judges_exits`]. It ends when a node loses data, since it may then refuse to run.
+    judges_exits: bool,
+    /// When `ready` first held for each.
+    ready_at: BTreeMap<ProcessRef, Instant>,
     /// For the nodes that were killed while they were traced, until they lose power or start.
     unflushed: BTreeMap<i32, Unflushed>,
     was_traced: Cell<bool>,
@@ -152,6 +158,8 @@ impl Nodes {
             is_used: false,
             exit: None,
             allowed_exits: AllowedExits::default(),
+            judges_exits: plan.judges_exits,
+            ready_at: BTreeMap::new(),
             unflushed: BTreeMap::new(),
             was_traced: Cell::new(false),
             spin_watch: None,
@@ -180,6 +188,7 @@ impl Nodes {
                     Some(_) => std::thread::sleep(LOOK),
                 }
             }
+            self.ready_at.insert(who, Instant::now());
         }
         let began = Instant::now();
         for &who in group {
@@ -341,7 +350,7 @@ impl Nodes {
         self.processes.remove(&who);
         self.exit = ended.as_ref().ok().map(|status| Exit::from(*status));
         Err(match ended {
-            Ok(status) => self.instance(who).died(status, !self.is_used),
+            Ok(status) => self.judge_exit(who, status),
             Err(error) => self.in_unknown_state(who, &error),
         })
     }
@@ -376,6 +385,7 @@ impl Nodes {
     pub(crate) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         let id = node.0.into();
         self.spin_watch.iter_mut().for_each(SpinWatch::note_fault);
+        self.judges_exits &= !matches!(injection, Injection::Wipe | Injection::Crash);
         match injection {
             Injection::Kill => self.kill(id),
             Injection::Stop => self.stop(id),

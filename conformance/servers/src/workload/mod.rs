@@ -53,6 +53,7 @@ use highwater_net::simulation;
 use highwater_supervisor::FileChange;
 
 use crate::launch::scope::LaterSettings;
+use crate::nodes::KEEPS_RUNNING;
 use crate::{Launch, Simulated};
 use left_out::Reason;
 use nemesis::Nemesis;
@@ -105,7 +106,6 @@ const RECOVERS: Requirement =
     ("clients/recovery/1", "that the cluster serves again once all faults have ended");
 const SERVES: Requirement = ("clients/recovery/7", "that a new cluster without faults serves its clients");
 const NEVER_SERVED: &str = "a client was never served, even without faults";
-const KEEPS_RUNNING: Requirement = ("clients/recovery/2", "that a node exits only when told to");
 const FAILS_OVER: Requirement = ("clients/recovery/3", "that the other nodes take over");
 const DROPS_FOLLOWER: Requirement =
     ("clients/recovery/4", "that leaders stop waiting for a follower that does not replicate");

@@ -320,6 +320,7 @@ fn launch_cluster<W: Workload>(
             method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
             non_voters: non_voters.clone(),
             has_dedicated_controllers,
+            judges_exits: false,
             ..plan
         };
         starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))

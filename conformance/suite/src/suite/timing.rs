@@ -22,6 +22,9 @@ const NAP: Duration = Duration::from_millis(50);
 const SHARE_MIN: u128 = 33;
 const SAMPLE: Duration = Duration::from_millis(200);
 
+/// The clause against exits. A node may exit at a timeout of its own.
+const EXITS: &str = "clients/recovery/2";
+
 /// Whether the target plays this scenario in real time.
 pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
     target.is_foreign
@@ -120,7 +123,7 @@ pub(crate) fn has_deadline(failure: &Failure) -> bool {
 }
 
 fn depends_on_timing(failure: &Failure) -> bool {
-    has_deadline(failure) || failure.invariant.as_deref().is_none_or(relies_on_clocks)
+    has_deadline(failure) || failure.invariant.as_deref().is_none_or(|it| relies_on_clocks(it) || it == EXITS)
 }
 
 /// Also describes the longest stall during `work`, if there was one.
@@ -193,6 +196,13 @@ mod tests {
         let broken = failing("a high watermark within the log", Some("isr/commit/1"));
         assert_eq!(after(true, &[&broken]), broken);
         assert_eq!(after(true, &[&failing("t leader n2", None), &broken]), broken);
+    }
+
+    #[test]
+    fn exit_counts_only_on_a_calm_machine() {
+        let exit = failing("that a node exits only when told to", Some(EXITS));
+        assert_eq!(after(false, &[&exit]), exit);
+        assert!(after(true, &[&exit, &exit]).was_too_slow());
     }
 
     #[test]
