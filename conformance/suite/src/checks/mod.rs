@@ -168,7 +168,8 @@ pub(crate) fn is_data_loss(clause: &str) -> bool {
     OF_BROKERS.contains(&clause) || OF_OTHERS.contains(&clause)
 }
 
-/// Whether a stall alone can violate this clause. Two candidates lead if one is not scheduled in time to give up.
+/// Whether a stall alone can violate this clause. Two candidates lead if one is not scheduled in time to give up,
+/// and a node may exit at a timeout of its own.
 pub(crate) fn relies_on_clocks(clause: &str) -> bool {
-    clause == "zk-election/safety/2"
+    matches!(clause, "zk-election/safety/2" | "clients/recovery/2")
 }

@@ -22,9 +22,6 @@ const NAP: Duration = Duration::from_millis(50);
 const SHARE_MIN: u128 = 33;
 const SAMPLE: Duration = Duration::from_millis(200);
 
-/// The clause against exits. A node may exit at a timeout of its own.
-const EXITS: &str = "clients/recovery/2";
-
 /// Whether the target plays this scenario in real time.
 pub(crate) fn is_real_time(target: &Target, can: &BTreeSet<Capability>, scenario: &Scenario) -> bool {
     target.is_foreign
@@ -123,7 +120,7 @@ pub(crate) fn has_deadline(failure: &Failure) -> bool {
 }
 
 fn depends_on_timing(failure: &Failure) -> bool {
-    has_deadline(failure) || failure.invariant.as_deref().is_none_or(|it| relies_on_clocks(it) || it == EXITS)
+    has_deadline(failure) || failure.invariant.as_deref().is_none_or(relies_on_clocks)
 }
 
 /// Also describes the longest stall during `work`, if there was one.
@@ -200,7 +197,7 @@ mod tests {
 
     #[test]
     fn exit_counts_only_on_a_calm_machine() {
-        let exit = failing("that a node exits only when told to", Some(EXITS));
+        let exit = failing("that a node exits only when told to", Some("clients/recovery/2"));
         assert_eq!(after(false, &[&exit]), exit);
         assert!(after(true, &[&exit, &exit]).was_too_slow());
     }
