@@ -80,6 +80,20 @@ fn new_node_may_refuse_to_start_but_not_crash() {
 }
 
 #[test]
+fn panic_that_names_a_given_setting_is_a_refusal() {
+    let rust = "echo thread main panicked at src/main.rs:1:1:; echo unknown key log.segment.bytes";
+    for refusal in [
+        format!("{rust}; exit 101"),
+        format!("{rust}; ulimit -c 0; kill -ABRT $$"),
+        "echo panic: unknown key log.segment.bytes; exit 2".to_owned(),
+    ] {
+        is_excused(&play(&when_alone(&refusal), "", WITH_SETTING));
+    }
+    let crash = "echo using log.segment.bytes; echo panic: runtime error; exit 2";
+    violates(&play(&when_alone(crash), "", WITH_SETTING));
+}
+
+#[test]
 fn new_node_that_exits_once_it_is_ready_fails_unless_it_got_settings() {
     let script = when_alone("until [ -e {{dir}}/ready ]; do sleep 0.05; done; exit 2");
     let ready = "ready = { command = 'touch {{dir}}/ready' }";

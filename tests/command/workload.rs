@@ -61,6 +61,36 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     assert!(10 * lines(&cut) < lines(&whole));
 }
 
+/// A broker that does this when it gets the drawn settings.
+fn with_drawn_settings(script: &str) -> String {
+    let file = "{{dir}}/server.properties";
+    format!("if grep -q log.roll.ms {file}; then {script}; fi; exec {{{{program}}}} broker {file}")
+}
+
+const CRASH: &str = "echo out of bounds; ulimit -c 0; kill -ABRT $$";
+
+#[test]
+fn crash_at_the_first_start_is_a_violation() {
+    let home = scratch("home");
+    let printed = on_one_broker(1, &home, &with_drawn_settings(CRASH), &[]);
+    contains(
+        &printed,
+        &["while the cluster first started, n1 exited", "| out of bounds", "clients/recovery/2"],
+    );
+    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
+    contains(&history, &["seed 1, 1 nodes", "log.roll.ms="]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_workload_goes_on_without_the_settings_after_a_refusal_or_an_accepted_crash() {
+    for (script, flags) in [("echo no log.roll.ms; exit 1", &[][..]), (CRASH, &["--except", "out of bounds"])]
+    {
+        let printed = on_one_broker(0, &scratch("home"), &with_drawn_settings(script), flags);
+        contains(&printed, &["the drawn settings, with which"]);
+    }
+}
+
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_exit_after_another_violation_shows_its_last_lines() {

@@ -52,13 +52,17 @@ impl Nodes {
             fault => return fault,
         };
         let is_prompt = self.ready_at.get(&who).is_some_and(|at| at.elapsed() < PROMPT);
+        let panic = panic_message(&found);
+        let names_setting = |message: &String| self.layout.settings.keys().any(|key| message.contains(key));
         let is_at_fault = match Exit::from(status) {
             Exit::Killed => false,
             _ if self.is_used => true,
             _ if !self.launch.has_started() => false,
+            // Many programs refuse a setting with a panic, which may also abort them.
+            _ if panic.as_ref().is_some_and(names_setting) => false,
             Exit::Crashed => true,
             // A new node may refuse its role before it is ready, and a setting at any time.
-            Exit::Other => tells_of_panic(&found) || is_prompt && self.layout.settings.is_empty(),
+            Exit::Other => panic.is_some() || is_prompt && self.layout.settings.is_empty(),
         };
         if !is_at_fault || tells_of_taken_port(&found) {
             return Fault::Broken(found);
@@ -66,11 +70,25 @@ impl Nodes {
         let (clause, expected) = KEEPS_RUNNING;
         Fault::Violated(format!("{clause}: found {found}; expected {expected}"))
     }
+
+    /// Leaves the verdict on later exits to the caller.
+    pub(crate) fn stop_judging_exits(&mut self) {
+        self.judges_exits = false;
+    }
 }
 
-/// Whether a node's last lines have a panic of Rust or Go. Either exits with an ordinary code.
-fn tells_of_panic(text: &str) -> bool {
-    text.contains(" panicked at ") || text.contains("| panic: ")
+/// What was found, if this is the violation that [`Nodes::judge_exit`] returns.
+pub(crate) fn violating_exit(fault: &Fault) -> Option<&str> {
+    let (Fault::Violated(text), (clause, expected)) = (fault, KEEPS_RUNNING) else { return None };
+    text.strip_prefix(&format!("{clause}: found "))?.strip_suffix(&format!("; expected {expected}"))
+}
+
+/// The message of a panic of Rust or Go in a node's last lines. Either exits with an ordinary code.
+fn panic_message(text: &str) -> Option<String> {
+    let mut lines =
+        text.lines().skip_while(|line| !line.contains(" panicked at ") && !line.contains("| panic: "));
+    // Rust has the message on a line of its own.
+    Some(format!("{}\n{}", lines.next()?, lines.next().unwrap_or_default()))
 }
 
 /// Whether a message or log says that a port was in use. An id, a name or a lock can be in use too.

@@ -32,7 +32,7 @@ use crate::launch::{CLIENT, CONTROLLER};
 use crate::power_loss::Lost;
 use crate::{Launch, Place};
 use cuts::Cuts;
-pub(crate) use exit::{AllowedExits, Exit, KEEPS_RUNNING, tells_of_taken_port};
+pub(crate) use exit::{AllowedExits, Exit, KEEPS_RUNNING, tells_of_taken_port, violating_exit};
 pub(crate) use footprint::Footprint;
 use instance::Instance;
 pub(crate) use logs::Logs;
@@ -63,7 +63,7 @@ pub(crate) struct Plan<'a> {
     pub(crate) non_voters: Vec<i32>,
     /// Whether the others are only controllers.
     pub(crate) has_dedicated_controllers: bool,
-    /// Whether [`Nodes::check`] may report a node's exit as a violation. A workload decides that itself.
+    /// Whether [`Nodes::check`] may report a node's exit as a violation.
     pub(crate) judges_exits: bool,
 }
 

@@ -11,6 +11,7 @@
 //! - Every request that may have left is in the history, also one that was still waiting when the round ended.
 //! - Every wait ends. Time in which the machine was overloaded does not count against a server.
 
+mod cluster;
 mod corruption;
 mod crash_points;
 mod deadline;

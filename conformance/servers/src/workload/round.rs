@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_client::Connector;
-use highwater_conformance_history::operation::{Node, Protocol, Time};
+use highwater_conformance_history::operation::{Protocol, Time};
 use highwater_conformance_history::{Anomaly, History};
 use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
 use highwater_proxy::Violation;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 use tokio::time::Instant;
 
+use super::cluster::{self, Cluster, Unstarted};
 use super::left_out::LeftOut;
 use super::scripts::ScriptFailure;
 use super::scripts::shares::Shares;
@@ -25,15 +26,7 @@ use super::status::Violated;
 use super::{
     Clusters, Context, NEVER_SERVED, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule,
 };
-use crate::ensemble::wait_for_service;
-use crate::launch::file::Method;
-use crate::launch::{CLIENT, CONTROLLER};
-use crate::nodes::{Logs, Nodes, Plan};
-use crate::ready::wait_for_brokers;
-use crate::simulated::SimulatedNodes;
-use crate::starter::Starter;
-use crate::wire::Wire;
-use crate::{Launch, Simulated};
+use crate::nodes::{KEEPS_RUNNING, Logs};
 
 /// How long the clients may take to succeed for the first time, before the faults begin anyway.
 const WARM_UP: Duration = Duration::from_secs(30);
@@ -90,16 +83,42 @@ pub(super) struct Played {
     pub(super) warnings: Vec<Anomaly>,
 }
 
-#[derive(Default)]
-struct Cluster {
-    nodes: Option<Servers>,
-    can: BTreeSet<Capability>,
-    addresses: BTreeMap<Node, String>,
-    controllers: BTreeMap<Node, String>,
-    ids: BTreeMap<Node, i32>,
-    settings: BTreeMap<String, String>,
-    /// How many nodes do not vote.
-    non_voters: usize,
+impl Played {
+    /// A round whose cluster never served, because a node exited.
+    fn unstarted<W: Workload>(seed: u64, shape: &Shape, found: &str) -> Self {
+        let Shape { ids, non_voters, has_dedicated_controllers, settings } = shape;
+        let voters = ids.len() - non_voters.len();
+        let description = describe(seed, ids.len(), voters, *has_dedicated_controllers, settings);
+        let evidence = W::Op::history(Vec::new());
+        let (clause, expected) = KEEPS_RUNNING;
+        let anomaly = evidence.anomaly_at(0, clause, found, expected);
+        Self {
+            nodes: ids.len(),
+            history: W::Op::history(Vec::new()).described(description),
+            faults: 0,
+            violated: vec![Unrecorded { anomaly, messages: Vec::new(), script: None }],
+            evidence,
+            logs: Logs::default(),
+            inconclusive: Some(format!("the cluster did not start: {found}")),
+            was_overloaded: false,
+            notes: BTreeSet::new(),
+            left_out: LeftOut::default(),
+            warnings: Vec::new(),
+        }
+    }
+}
+
+/// For the header of a history.
+fn describe(
+    seed: u64,
+    nodes: usize,
+    voters: usize,
+    are_dedicated: bool,
+    settings: &BTreeMap<String, String>,
+) -> String {
+    let roles = if are_dedicated { " that are only controllers" } else { "" };
+    let settings = String::from_iter(settings.iter().map(|(key, value)| format!(" {key}={value}")));
+    format!("seed {seed}, {nodes} nodes, {voters} voters{roles}{settings}")
 }
 
 pub(super) fn play<W: Workload>(
@@ -124,9 +143,19 @@ pub(super) fn play<W: Workload>(
     // Its draws must differ from the clients'.
     let _simulation = is_simulated.then(|| (handle.enter(), Simulation::begin(!round.seed)));
     let Cluster { mut nodes, mut can, addresses, controllers, ids, settings, non_voters } = match clusters {
-        Clusters::Launched(launch) => launch_cluster::<W>(&runtime, launch, round, &mut rng, &statuses)?,
+        Clusters::Launched(launch) => {
+            let shape = draw::<W>(launch, round, &mut rng, &statuses)?;
+            match cluster::launch(&runtime, launch, &shape, observer, &statuses) {
+                Ok(cluster) => cluster,
+                Err(Unstarted::Violated(found)) => {
+                    return Ok(Played::unstarted::<W>(round.seed, &shape, &found));
+                }
+                Err(Unstarted::Other(fault)) => return Err(fault),
+            }
+        }
         Clusters::Simulated(servers) => {
-            runtime.block_on(simulate_cluster::<W>(servers, round, &mut rng, &statuses))?
+            let shape = draw::<W>(&servers.launch, round, &mut rng, &statuses)?;
+            runtime.block_on(cluster::simulate(servers, shape))?
         }
         Clusters::Brokers(addresses, _) => Cluster {
             ids: addresses.keys().map(|id| (*id, *id)).collect(),
@@ -139,8 +168,7 @@ pub(super) fn play<W: Workload>(
     };
     let dedicated = controllers.keys().filter(|node| !addresses.contains_key(node)).count();
     let size = dedicated + addresses.len();
-    let mut shown = String::from(if dedicated > 0 { " that are only controllers" } else { "" });
-    shown.extend(settings.iter().map(|(key, value)| format!(" {key}={value}")));
+    let description = describe(round.seed, size, size - non_voters, dedicated > 0, &settings);
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
         seed: round.seed,
@@ -225,11 +253,7 @@ pub(super) fn play<W: Workload>(
     Ok(Played {
         nodes: size,
         faults: operations.iter().filter(|one| one.op.as_fault().is_some()).count(),
-        history: W::Op::history(operations).described(format!(
-            "seed {}, {size} nodes, {} voters{shown}",
-            round.seed,
-            size - non_voters
-        )),
+        history: W::Op::history(operations).described(description),
         violated: of_proxies.chain(others).collect(),
         evidence,
         logs,
@@ -277,92 +301,4 @@ async fn drive<W: Workload>(
     let never_served = statuses.never_served().into_values().next();
     workload.finish(nemesis).await?;
     never_served.map_or(Ok(()), |client| Err(Stop::Inconclusive(format!("{NEVER_SERVED}. {client}"))))
-}
-
-async fn simulate_cluster<W: Workload>(
-    servers: &Simulated,
-    round: Round<'_>,
-    rng: &mut Rng,
-    statuses: &Statuses,
-) -> Result<Cluster, Fault> {
-    let shape = draw::<W>(&servers.launch, round, rng, statuses)?;
-    let nodes = SimulatedNodes::launch(servers, &shape).await?;
-    let addresses = nodes.addresses(CLIENT).filter(|(id, _)| shape.serves(*id)).collect();
-    let Shape { ids, non_voters, settings, .. } = shape;
-    Ok(Cluster {
-        addresses,
-        controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !non_voters.contains(id)).collect(),
-        nodes: Some(Servers::Simulated(Box::new(nodes))),
-        can: servers.capabilities(),
-        ids: ids.iter().map(|id| (*id, *id)).collect(),
-        settings,
-        non_voters: non_voters.len(),
-    })
-}
-
-fn launch_cluster<W: Workload>(
-    runtime: &Runtime,
-    launch: &Arc<Launch>,
-    round: Round<'_>,
-    rng: &mut Rng,
-    statuses: &Statuses,
-) -> Result<Cluster, Fault> {
-    let Shape { ids, non_voters, has_dedicated_controllers, settings } =
-        draw::<W>(launch, round, rng, statuses)?;
-    let starter = Starter::new(Arc::clone(launch))?;
-    if let Err(why) = launch.power_loss() {
-        statuses.leave_out(format!("power losses ({why})"));
-    }
-    let start = |settings: &BTreeMap<String, String>| {
-        // Only proxies can hold single messages.
-        let plan = starter.plan(&ids, settings);
-        let plan = Plan {
-            method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
-            non_voters: non_voters.clone(),
-            has_dedicated_controllers,
-            judges_exits: false,
-            ..plan
-        };
-        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
-    };
-    let cluster = match start(&settings) {
-        Ok(cluster) => Cluster { settings, ..cluster },
-        Err(fault) if settings.is_empty() => return Err(fault),
-        Err(fault) => {
-            let cluster = start(&BTreeMap::new())?;
-            let cause = fault.to_string();
-            let mut lines = cause.lines().map(str::trim);
-            let first = lines.next().unwrap_or_default();
-            let named = lines.clone().find(|line| settings.keys().any(|key| line.contains(key)));
-            let last = named.or(lines.next_back()).unwrap_or_default();
-            statuses.leave_out(format!("the drawn settings, with which {first} {last}"));
-            cluster
-        }
-    };
-    Ok(Cluster { can: starter.capabilities(), non_voters: non_voters.len(), ..cluster })
-}
-
-fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
-    let (places, mut ids) = (nodes.places(), BTreeMap::new());
-    if launch.is_ensemble() {
-        wait_for_service(runtime, &mut nodes)?;
-    } else {
-        let mut wire = Wire::new(&places);
-        wait_for_brokers(runtime, &mut wire, &mut nodes)?;
-        for member in wire.members() {
-            ids.insert(member.0.into(), wire.broker_id(member)?);
-        }
-    }
-    nodes.begin_use();
-    let serving = places.iter().filter(|(node, _)| !nodes.is_only_controller(**node));
-    let addresses = serving.map(|(node, place)| (*node, place.broker_address())).collect();
-    let controllers =
-        places.iter().filter_map(|(node, place)| Some((*node, place.controller_address()?))).collect();
-    Ok(Cluster {
-        nodes: Some(Servers::Launched(Box::new(nodes))),
-        addresses,
-        controllers,
-        ids,
-        ..Cluster::default()
-    })
 }
