@@ -5,12 +5,13 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use fastrand::Rng;
 use highwater_client::codec;
 use highwater_conformance_history::kafka::{Producer, Record};
 use highwater_core::batch::{BatchBuilder, Codec};
 
 use super::client::{Client, Failure};
-use super::topics::Policy;
+use super::topics::{Partition, Policy};
 use crate::records::{self, Decoded};
 
 /// The first versions of Produce with record batches, and with Zstandard.
@@ -28,8 +29,18 @@ const BYTES_MAX: usize = 256 << 20;
 /// How much of a changed key or value a history keeps.
 const SHOWN_MAX: usize = 40;
 
+/// The end of a value that is larger than a server's buffers for files and sockets.
+const LARGE: &str = "-large";
+
+/// One in so many batches of a topic with large segments has such a value.
+const LARGE_ONE_IN: u8 = 48;
+
+/// Its size is between two neighbouring powers of two in this range. The script `cluster_default` limits a batch to 500,000 bytes.
+const LARGE_POWERS: std::ops::Range<u32> = 12..18;
+
 /// Draws the records of a batch. Their timestamps are not in order.
-pub(super) fn draw(client: &mut Client, policy: Policy) -> Vec<Record> {
+pub(super) fn draw(client: &mut Client, partition: &Partition) -> Vec<Record> {
+    let policy = partition.policy;
     let count = if client.rng.u8(..8) == 0 { client.rng.usize(4..12) } else { client.rng.usize(1..=2) };
     let now = crate::client::now();
     let record = |_| {
@@ -40,7 +51,16 @@ pub(super) fn draw(client: &mut Client, policy: Policy) -> Vec<Record> {
         let timestamp = Some(now - client.rng.i64(0..600));
         Record { key, value: (!is_tombstone).then(|| client.unique()), timestamp, ..Record::default() }
     };
-    (0..count).map(record).collect()
+    let mut records = Vec::from_iter((0..count).map(record));
+    // Someone else's cluster may have any `message.max.bytes`.
+    if partition.has_one_segment()
+        && !client.shared.context.is_shared
+        && client.rng.u8(..LARGE_ONE_IN) == 0
+        && let Some(value) = &mut records[client.rng.usize(..count)].value
+    {
+        value.push_str(LARGE);
+    }
+    records
 }
 
 fn hash(value: &[u8]) -> u64 {
@@ -51,9 +71,21 @@ fn hash(value: &[u8]) -> u64 {
 
 fn padded(value: &[u8]) -> Vec<u8> {
     let hash = hash(value);
-    let length = (hash >> 8) % if hash.is_multiple_of(16) { 280 } else { 40 };
-    let padding = hash.to_le_bytes().repeat(length as usize / 8);
+    let padding = if value.ends_with(LARGE.as_bytes()) {
+        large_padding(Rng::with_seed(hash))
+    } else {
+        let length = (hash >> 8) % if hash.is_multiple_of(16) { 280 } else { 40 };
+        hash.to_le_bytes().repeat(length as usize / 8)
+    };
     [value, b" ", &padding].concat()
+}
+
+/// Random bytes, so that a compressed batch is as large.
+fn large_padding(mut rng: Rng) -> Vec<u8> {
+    let least = 1 << rng.u32(LARGE_POWERS);
+    let mut padding = vec![0; rng.usize(least..2 * least)];
+    rng.fill(&mut padding);
+    padding
 }
 
 fn header(value: &[u8]) -> Option<&[u8]> {
@@ -146,4 +178,35 @@ pub(super) fn decode(bytes: &[u8], from: i64) -> Result<(Vec<Record>, Option<i64
         Ok(())
     })?;
     Ok((found, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_back(bytes: &[u8]) -> String {
+        let mut batch = BatchBuilder::default();
+        batch.record_with_headers(1, None, Some(bytes), &[]);
+        decode(&batch.build(), 0).unwrap().0.remove(0).value.unwrap()
+    }
+
+    #[test]
+    fn large_values_have_every_size_from_4_to_256_kib() {
+        let powers = (0..200).map(|number| padded(format!("p1.{number}{LARGE}").as_bytes()).len().ilog2());
+        let found = std::collections::BTreeSet::from_iter(powers);
+        assert_eq!(Vec::from_iter(found), [12, 13, 14, 15, 16, 17]);
+    }
+
+    #[test]
+    fn reader_notices_a_large_value_that_is_cut_off_or_has_its_parts_swapped() {
+        let mut names = (0..).map(|number| format!("p1.{number}{LARGE}"));
+        let name = names.find(|name| header(name.as_bytes()).is_none()).unwrap();
+        let whole = padded(name.as_bytes());
+        assert_eq!(read_back(&whole), name);
+        let mut swapped = whole.clone();
+        swapped[2048..4096].rotate_left(1024);
+        for changed in [&whole[..4096], &swapped] {
+            assert_eq!(read_back(changed), format!("{name} with other bytes"));
+        }
+    }
 }

@@ -203,7 +203,7 @@ impl Ending<'_, '_> {
             let mut waiter = self.kafka.client("waiter");
             waiter.reads_committed = true;
             let fetch = tokio::spawn(wait_at_end(waiter, node, partition.clone(), end));
-            let records = batches::draw(client, partition.policy);
+            let records = batches::draw(client, partition);
             producer.write(client, partition, records).await?;
             client.pause(50).await;
             producer.end(client, true).await?;

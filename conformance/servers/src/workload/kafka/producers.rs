@@ -57,7 +57,7 @@ pub(super) struct InTransaction {
 
 impl Batch {
     pub(super) fn draw(client: &mut Client, partition: &Partition, leader_epoch: Option<i32>) -> Self {
-        Self::new(partition, batches::draw(client, partition.policy), leader_epoch)
+        Self::new(partition, batches::draw(client, partition), leader_epoch)
     }
 
     pub(super) fn new(partition: &Partition, records: Vec<Record>, leader_epoch: Option<i32>) -> Self {
@@ -200,7 +200,7 @@ pub(super) async fn write_to_leader(
     draws: usize,
 ) -> Result<i64, String> {
     let (node, epoch) = partition.known_leader(client).map_err(|failure| failure.to_string())?;
-    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition.policy)));
+    let records = Vec::from_iter((0..draws).flat_map(|_| batches::draw(client, partition)));
     let count = records.len() as i64;
     let written = produce(client, node, Batch::new(partition, records, epoch)).await;
     written.map(|()| count).map_err(|failure| format!("Produce at n{node}: {failure}"))

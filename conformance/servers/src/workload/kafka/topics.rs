@@ -28,7 +28,7 @@ pub(super) const ADMIN_TIMEOUT: Duration = Duration::from_secs(6);
 /// The topic that the groups subscribe to.
 const PLAIN: &str = "plain";
 
-/// The topic whose log never rolls, so that it has no snapshot of its producers.
+/// The topic whose log never rolls, so that it has no snapshot of its producers. Only it gets large batches.
 const ONE_SEGMENT: &str = "one-segment";
 
 /// The topic that gets a batch only every few seconds. Most of its leader epochs are empty, and no later write makes up for a missed step.
@@ -128,9 +128,13 @@ impl Partition {
         self.topic.ends_with(IDLE)
     }
 
+    pub(super) fn has_one_segment(&self) -> bool {
+        self.topic.ends_with(ONE_SEGMENT)
+    }
+
     /// Whether the transform writes to it.
     pub(super) fn is_output(&self) -> bool {
-        self.topic.ends_with(ONE_SEGMENT)
+        self.has_one_segment()
     }
 
     /// Whether transactions write to it, beside the other producers.
@@ -310,7 +314,7 @@ pub(super) async fn create(
     let (mut all, node) = (Vec::new(), client.any_node());
     let can_alter = client.version::<IncrementalAlterConfigsRequest>(node, i16::MAX).await.is_ok();
     for (name, partitions, replicas, min_isr, policy, needed) in wanted {
-        // The largest batch is just under 4 KiB. Compacted segments must be small, or the cleaner joins them all.
+        // The largest batch in a topic that rolls is just under 4 KiB. Compacted segments must be small, or the cleaner joins them all.
         let sizes: &[u32] =
             if policy == Policy::Compacted { &[SEGMENT_BYTES] } else { &[4096, 16_384, 65_536] };
         let segments = match name {

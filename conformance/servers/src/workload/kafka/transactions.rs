@@ -172,7 +172,7 @@ impl Application {
 
     async fn write(&mut self, partition: Option<Partition>) -> Result<(), Failure> {
         let partition = partition.unwrap_or_else(|| self.any_partition());
-        let records = batches::draw(&mut self.client, partition.policy);
+        let records = batches::draw(&mut self.client, &partition);
         self.producer.write(&mut self.client, &partition, records).await?;
         self.client.pause(100).await;
         Ok(())
@@ -217,7 +217,7 @@ impl Application {
             3..=7 if !is_commit && self.client.shared.support().verification => {
                 self.client.pause(60).await;
                 let (partition, mut late) = (self.any_partition(), before.late());
-                let records = batches::draw(&mut self.client, partition.policy);
+                let records = batches::draw(&mut self.client, &partition);
                 let result = late.write(&mut self.client, &partition, records).await;
                 self.producer.note(&result);
                 self.producer.skip_sequences_of(&late);
@@ -264,7 +264,7 @@ impl Application {
         if support.verification
             || former.added.contains(&partition.to_string()) && partition.policy != Policy::Deleted
         {
-            let records = batches::draw(client, partition.policy);
+            let records = batches::draw(client, partition);
             drop(former.write(client, partition, records).await);
         }
         if support.version_2 || former.added.contains(&from.group) {
