@@ -18,7 +18,6 @@ use tokio::time::Instant;
 use super::cluster::{self, Cluster, Unstarted};
 use super::left_out::LeftOut;
 use super::scripts::ScriptFailure;
-use super::scripts::shares::Shares;
 use super::sequences::Turns;
 use super::servers::Servers;
 use super::shape::{Shape, draw};
@@ -51,7 +50,6 @@ pub(super) struct Round<'a> {
     /// Whether real clusters run one at a time.
     pub(super) is_alone: bool,
     pub(super) turns: Option<&'a Turns>,
-    pub(super) shares: Option<&'a Shares>,
     /// If there are any, no other sequence is drawn.
     pub(super) sequences: &'a [String],
 }
@@ -201,7 +199,7 @@ pub(super) fn play<W: Workload>(
         has_strict_coordinators: matches!(round.seed % 6, 3 | 4),
         has_exact_zxids: false,
         crash_points: round.turns.map(|turns| turns.crash_points.clone()).unwrap_or_default(),
-        shares: round.shares.cloned(),
+        shares: round.turns.and_then(|turns| turns.shares.clone()),
         is_alone: round.is_alone,
         slowdown: if round.is_alone { 2 } else { 1 },
     };

@@ -92,9 +92,9 @@ pub(super) fn run<W: Workload>(
         false => LONG_ROUND,
     };
     let in_turn = time.div_duration_f64(longest).ceil().max(1.0);
-    let turns = Turns::new(request.seed);
     let is_default = matches!(clusters, Clusters::Launched(_)) && request.options.time.is_none();
-    let shares = (is_default && at_once >= shares::CLUSTERS_MIN).then(Shares::default);
+    let has_shares = is_default && at_once >= shares::CLUSTERS_MIN;
+    let turns = Turns::new(request.seed, has_shares.then(Shares::default));
     let round = Round {
         seed: request.seed,
         nodes: request.options.nodes,
@@ -103,13 +103,12 @@ pub(super) fn run<W: Workload>(
         extension: if is_default && !is_cheap { LONE_EXTENSION } else { Duration::ZERO },
         is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
-        shares: shares.as_ref(),
         sequences: &request.options.sequences,
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.
     let count = (in_turn as u64).saturating_mul(if is_simulated { 1 } else { at_once as u64 });
     let draws_sizes = round.nodes.is_none() && !round.has_dedicated_controllers;
-    let swap = shape::swap_for_single_node(request.seed, at_once).filter(|_| shares.is_some() && draws_sizes);
+    let swap = shape::swap_for_single_node(request.seed, at_once).filter(|_| has_shares && draws_sizes);
     let seed_of = |number: u64| match (request.seed.wrapping_add(number), swap) {
         (seed, Some((replaced, single))) if seed == replaced => single,
         (seed, _) => seed,

@@ -10,6 +10,7 @@ use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, Lost
 
 use super::crash_points;
 use super::recorder::lock;
+use super::scripts::shares::Shares;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Sequence {
@@ -98,14 +99,17 @@ pub(super) struct Turns {
     /// How often each has begun on a cluster that can lose a node.
     begun: Mutex<BTreeMap<Sequence, usize>>,
     pub(super) crash_points: crash_points::Played,
+    /// If they also share the scripts out.
+    pub(super) shares: Option<Shares>,
 }
 
 impl Turns {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, shares: Option<Shares>) -> Self {
         Self {
             next_rule: Rng::with_seed(seed).usize(..1000).into(),
             begun: Mutex::default(),
             crash_points: crash_points::Played::default(),
+            shares,
         }
     }
 
@@ -168,7 +172,7 @@ mod tests {
 
     /// How often clusters of 3, 4, 3 and 5 nodes play each sequence, if they have time for so many in all.
     fn played(seed: u64, count: usize) -> BTreeMap<Sequence, usize> {
-        let (turns, mut rng, mut counts) = (Turns::new(seed), Rng::with_seed(seed), BTreeMap::new());
+        let (turns, mut rng, mut counts) = (Turns::new(seed, None), Rng::with_seed(seed), BTreeMap::new());
         let mut clusters = [3, 4, 3, 5].map(|size| {
             Draws::new(SEQUENCES.iter().filter(|it| it.2 <= size).map(|it| (it.0, it.4)), Some(&turns))
         });
@@ -187,7 +191,7 @@ mod tests {
 
     #[test]
     fn lone_cluster_draws_each_sequence_before_any_twice() {
-        let (turns, mut rng) = (Turns::new(1), Rng::with_seed(1));
+        let (turns, mut rng) = (Turns::new(1, None), Rng::with_seed(1));
         let possible = SEQUENCES.iter().filter(|it| it.2 <= 3).map(|it| (it.0, it.4));
         let mut draws = Draws::new(possible.clone(), Some(&turns));
         for _ in possible {

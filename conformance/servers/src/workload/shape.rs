@@ -152,7 +152,6 @@ mod tests {
             extension: Duration::ZERO,
             is_alone: false,
             turns: None,
-            shares: None,
             sequences: &[],
         };
         let shape = draw::<Kafka>(&launch, round, &mut Rng::with_seed(1), &Statuses::default());
