@@ -21,7 +21,11 @@ fn nothing_that_was_held_cannot_be_delivered_and_says_so() {
         );
     }
     let unsaid = failure("hold alter-partition n1 -> n3\ndeliver alter-partition n1 -> n3\n");
-    assert!(unsaid.is_some_and(|reported| reported.contains("found nothing of the kind held back")));
+    assert!(
+        unsaid.is_some_and(|it| it.ends_with("expected alter-partition n1 -> n3 to be sent, within 2 s"))
+    );
+    let held_once = failure("hold fetch n2 -> n1\ndeliver fetch n2 -> n1\ndeliver fetch n2 -> n1\n");
+    assert!(held_once.is_some_and(|it| it.starts_with("line 8") && it.contains("add a `hold`")));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use super::held_messages::Holds;
 use super::steps::{down, wrong};
 use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
 use crate::scenario::{Line, Member, NodeRef, Scenario, Step};
@@ -48,6 +49,7 @@ pub(super) struct Environment {
     pub(super) down: BTreeSet<Member>,
     pub(super) paused: BTreeSet<Member>,
     pub(super) cut: BTreeSet<(Member, Member)>,
+    pub(super) holds: Holds,
     /// The node that a role, such as `leader`, last resolved to.
     pub(super) former: Option<Member>,
     /// The acts since the last scene.
@@ -63,6 +65,7 @@ impl Environment {
             within: Duration::from_secs(scenario.within_seconds.unwrap_or(Scenario::WITHIN_SECONDS).into()),
             began: Instant::now(),
             down: BTreeSet::new(),
+            holds: Holds::default(),
             paused: BTreeSet::new(),
             cut: BTreeSet::new(),
             former: None,

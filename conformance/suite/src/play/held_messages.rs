@@ -3,6 +3,7 @@
 //! Time keeps running in these systems, and so does everything that is not held. A step that delivers a
 //! delayed message therefore first waits for it to be held.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use super::environment::{HasEnvironment, LOOK, met};
@@ -11,6 +12,31 @@ use super::{End, unsupported};
 use crate::scenario::{MessageSelector, Step};
 use crate::targets::cluster::HeldMessages;
 use crate::targets::{Capability, Fault};
+
+/// The messages that steps have asked to hold, and have not yet delivered or dropped.
+#[derive(Debug, Default)]
+pub(super) struct Holds(Vec<String>);
+
+impl Holds {
+    pub(super) fn add(&mut self, message: impl Display) {
+        self.0.push(message.to_string());
+    }
+
+    pub(super) fn remove(&mut self, message: impl Display) {
+        let message = message.to_string();
+        if let Some(place) = self.0.iter().position(|it| *it == message) {
+            self.0.remove(place);
+        }
+    }
+
+    /// What a step that waits for this message expects. Unless one of these `steps` came before, the scenario is at fault.
+    pub(super) fn expected(&self, message: impl Display, steps: &str) -> String {
+        match self.0.contains(&message.to_string()) {
+            true => format!("{message} to be sent"),
+            false => format!("{message}; add a {steps} step before it is sent"),
+        }
+    }
+}
 
 /// A player on a system whose messages can be held.
 pub(super) trait HoldsMessages: HasEnvironment {
@@ -26,12 +52,17 @@ pub(super) trait HoldsMessages: HasEnvironment {
             }
             _ => return Ok(false),
         }
+        match step {
+            Step::Hold(selector) | Step::Copy(selector) => self.environment().holds.add(selector),
+            Step::Deliver(selector) | Step::Drop(selector) => self.environment().holds.remove(selector),
+            _ => {}
+        }
         Ok(true)
     }
 
     /// Waits until a matching message is held.
     fn expect_held(&mut self, selector: &MessageSelector) -> Result<(), End> {
-        let expected = format!("{selector}; add a `hold` or `copy` step before it is sent");
+        let expected = self.environment().holds.expected(selector, "`hold` or `copy`");
         self.wait(|player| {
             met(player.letters()?.held(selector)? > 0, "nothing of the kind held back", &expected)
         })

@@ -99,20 +99,25 @@ impl Player {
                 Ok(expired?)
             }
             ClientAction::Change(changes) => self.change(changes),
-            ClientAction::Hold(message) => Ok(self.lines()?.hold(*message)?),
+            ClientAction::Hold(message) => {
+                self.environment.holds.add(message);
+                Ok(self.lines()?.hold(*message)?)
+            }
             ClientAction::Deliver(message) => {
                 self.wait(|player| player.is_held(*message))?;
+                self.environment.holds.remove(message);
                 Ok(self.lines()?.deliver(*message)?)
             }
             ClientAction::Drop(message) => {
                 self.wait(|player| player.is_held(*message))?;
+                self.environment.holds.remove(message);
                 Ok(self.lines()?.lose(*message)?)
             }
         }
     }
 
     pub(super) fn is_held(&mut self, message: ClientMessage) -> Result<(), End> {
-        let expected = format!("{message}; add a `hold` step before it is sent");
+        let expected = self.environment.holds.expected(message, "`hold`");
         met(self.lines()?.is_held(message)?, "nothing of the kind held back", expected)
     }
 
