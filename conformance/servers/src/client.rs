@@ -161,6 +161,7 @@ impl Wire {
                 }
             }
         }
+        self.unacknowledged.extend(held.filter(|_| acks == Acks::None).map(|(_, connection)| connection));
         Ok(offsets)
     }
 
@@ -324,7 +325,40 @@ pub(crate) fn failed(acks: Acks, error: ClientError) -> Fault {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+
     use super::*;
+    use crate::Place;
+
+    async fn next_request(socket: &mut TcpStream) -> Vec<u8> {
+        let mut request = vec![0; socket.read_u32().await.unwrap() as usize];
+        socket.read_exact(&mut request).await.unwrap();
+        request
+    }
+
+    #[tokio::test]
+    async fn connection_stays_open_after_a_produce_without_acks() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let broker = listener.local_addr().unwrap().port();
+        let place = Place { host: "127.0.0.1".to_owned(), broker, controller: None, election: None };
+        let (mut wire, values) = (Wire::new(&[(1, place)].into()), ["a".to_owned()]);
+        let accept = async {
+            let mut socket = listener.accept().await.unwrap().0;
+            let correlation_id = &next_request(&mut socket).await[4..8];
+            // ApiVersions: Produce 3 to 8.
+            let body = [0, 0, 2, 0, 0, 0, 3, 0, 8, 0, 0, 0, 0, 0, 0];
+            socket.write_all(&[&19_u32.to_be_bytes(), correlation_id, &body].concat()).await.unwrap();
+            assert_eq!(next_request(&mut socket).await[..2], [0, 0]);
+            socket
+        };
+        let produce = wire.produce(Some(Member(1)), ("t", Acks::None), &values, Duration::from_secs(60));
+        let (offsets, mut socket) = tokio::join!(produce, accept);
+        assert_eq!(offsets, Ok(Vec::new()));
+        assert!(tokio::time::timeout(LOOK, socket.read_u8()).await.is_err());
+        drop(wire);
+        assert!(socket.read_u8().await.is_err());
+    }
 
     fn refused(code: ErrorCode) -> ClientError {
         ClientError::Broker { api: "Produce", about: String::new(), code, message: None }

@@ -99,6 +99,8 @@ pub(crate) struct Wire {
     pub(crate) group_suffix: u32,
     /// Why the last look at a node's partition or replica gave no value.
     pub(crate) errors: BTreeMap<Member, String>,
+    /// The connections that carried a Produce with `acks=0`. They stay open, since a broker may drop the requests of a closed one.
+    pub(crate) unacknowledged: Vec<Connection>,
 }
 
 /// A connection config with this timeout.
