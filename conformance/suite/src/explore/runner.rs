@@ -16,7 +16,7 @@ use super::search::{BATCH, Search, Tally};
 use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
-use crate::results::{CaseReport, Verdict};
+use crate::results::{CaseReport, NOT_STARTED, Verdict};
 use crate::scenario::{Scenario, ScenarioKind};
 use crate::suite::timing::has_deadline;
 use crate::suite::{Observer, Options, Target};
@@ -226,7 +226,7 @@ impl Runner<'_> {
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
             if self.has_failed_fast() {
-                explored.cases.push(self.unfinished(part, "not started: an earlier case failed"));
+                explored.cases.push(self.unfinished(part, &format!("{NOT_STARTED}: an earlier case failed")));
                 continue;
             }
             let (began, set) = (Instant::now(), part.set()?);

@@ -18,7 +18,7 @@ use highwater_model::trace::words::clean;
 
 use super::{closing, folded};
 use crate::results::group;
-use crate::results::{CaseReport, Outcome, Report, Verdict};
+use crate::results::{CaseReport, NOT_STARTED, Outcome, Report, Verdict};
 use crate::selection::about;
 
 const BOLD: Style = Style::new().bold();
@@ -42,8 +42,9 @@ pub fn render(report: &Report) -> String {
             sections.push(format!("{}  {:<10}{}\n", failure(first), "also in", clean(&others)));
         }
     }
-    let (skipped, played): (Vec<_>, Vec<_>) =
+    let (skipped, mut played): (Vec<_>, Vec<_>) =
         report.cases.iter().partition(|case| case.verdict == Verdict::Skip);
+    played.retain(|case| !case.because.as_ref().is_some_and(|why| why.starts_with(NOT_STARTED)));
     sections.extend([
         by_reason(&repeated, "more inconclusive"),
         rows(&played),
@@ -261,6 +262,21 @@ target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
         assert_eq!(in_full, ["CL-01", "CL-02", "CL-03"], "{output}");
         assert!(output.contains("--seed 1 CL-01\n  also in   3 more cases: CL-04 CL-05 CL-06\n"), "{output}");
         assert!(output.contains("  FAIL          CL-06"), "{output}");
+    }
+
+    #[test]
+    fn cases_that_never_started_are_named_and_have_no_rows() {
+        let inconclusive = |(id, why): (&str, &str)| CaseReport {
+            because: Some(why.to_owned()),
+            ..case(id, RequirementLevel::Must, Verdict::Inconclusive, false)
+        };
+        let why = format!("{NOT_STARTED}: the run was interrupted");
+        let cases = [("CL-01", "n1 was killed"), ("CL-02", &why), ("CL-03", &why), ("CL-04", &why)];
+        let output = plain(&report(cases.map(inconclusive).into()));
+        let rows =
+            Vec::from_iter(output.lines().filter_map(|it| it.strip_prefix("  inconclusive  ")?.get(..5)));
+        assert_eq!(rows, ["CL-01"], "{output}");
+        assert!(output.contains("INCONCLUSIVE  CL-02") && output.contains(": CL-03 CL-04\n"), "{output}");
     }
 
     #[test]

@@ -10,6 +10,9 @@ use crate::scenario::RequirementLevel;
 use crate::wording::prefixed;
 use highwater_model::trace::Story;
 
+/// How the reason begins for a case that the run ended before.
+pub(crate) const NOT_STARTED: &str = "not started";
+
 /// The overall result of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

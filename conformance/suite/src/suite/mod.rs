@@ -41,7 +41,7 @@ pub use registry::{Kind, Registry, Target, TargetRequest, not_built};
 
 use crate::checks::is_data_loss;
 use crate::play::{self, Act, Failure, Played, panic_message, play};
-use crate::results::{CaseReport, Report, Verdict, quoted, story};
+use crate::results::{CaseReport, NOT_STARTED, Report, Verdict, quoted, story};
 use crate::scenario::{ExpectedOutcome, RequirementLevel, Scenario, ScenarioKind, Step};
 use crate::targets::Builder;
 use crate::wording::when;
@@ -150,10 +150,10 @@ pub fn run(
     let cases = results.into_iter().zip(items).map(|(case, item)| {
         case.unwrap_or_else(|| {
             let because = match options.fail_fast && shared.violated.load(Ordering::Relaxed) {
-                true => "not started: an earlier case failed",
-                false => "not started: the run was interrupted",
+                true => "an earlier case failed",
+                false => "the run was interrupted",
             };
-            unfinished(target, item, options, because)
+            unfinished(target, item, options, &format!("{NOT_STARTED}: {because}"))
         })
     });
     let flaw = target.flaw.as_deref();
