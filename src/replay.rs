@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use highwater_conformance_suite::admission::{Event, Seen, Trace};
-use highwater_conformance_suite::report::terminal;
+use highwater_conformance_suite::report::{first_line, terminal};
 use highwater_conformance_suite::results::{CaseReport, quoted};
 use highwater_conformance_suite::scenario;
 use highwater_conformance_suite::suite::{self, Item, Options};
@@ -117,8 +117,11 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
 
 /// What a case's story says of its failure, if it has one.
 pub(crate) fn explanation(case: &CaseReport) -> Explanation {
-    let failed = case.story.as_ref().zip(case.failure.as_ref());
-    failed.map(|(story, failure)| Explanation::of_failure(story, &failure.found)).unwrap_or_default()
+    let (Some(story), Some(failure)) = (&case.story, &case.failure) else { return Explanation::default() };
+    // A server's log is quoted only at the end of the story.
+    let mut explanation = Explanation::of_failure(story, first_line(&failure.found).trim_end_matches('.'));
+    explanation.found = Some(failure.found.clone());
+    explanation
 }
 
 /// The scenario's name, taken from its file name.

@@ -299,7 +299,12 @@ fn verdict(story: &Story, explanation: &Explanation) -> Markup {
         div class="verdict" hidden[words::is_path(story)] {
             p { strong { (clean(&words::outcome(story))) } (code(&story.clause)) }
             p { "Expected: " (clean(&story.summary)) }
-            p { "Found: " (clean(&explanation.found_in(story))) "." }
+            p {
+                @for (place, line) in explanation.labelled_finding(story).lines().enumerate() {
+                    @if place > 0 { br; }
+                    (clean(line))
+                }
+            }
         }
     }
 }

@@ -82,7 +82,8 @@ fn description(story: &Story, explanation: &Explanation) -> String {
         }
     }
     if !words::is_path(story) {
-        let _ = write!(text, " Expected: {} Found: {}.", story.summary, explanation.found_in(story));
+        let found = explanation.labelled_finding(story).replace('\n', " ");
+        let _ = write!(text, " Expected: {} {found}", story.summary);
     }
     text
 }

@@ -135,7 +135,12 @@ fn end(page: &mut Page, story: &Story, explanation: &Explanation, tone: Style) {
         let _ = write!(expected, " ({})", story.clause);
     }
     page.line(4, 14, &[(DIM, "expected  ".into()), (PLAIN, expected)]);
-    page.line(4, 14, &[(DIM, "found     ".into()), (PLAIN, explanation.found_in(story))]);
+    for (place, line) in explanation.found_in(story).split('\n').enumerate() {
+        match place {
+            0 => page.line(4, 14, &[(DIM, "found     ".into()), (PLAIN, line.into())]),
+            _ => page.line(14, 18, &[(PLAIN, line.into())]),
+        }
+    }
     lane_states(page, story, 14, last);
     if let Some(forbidden) = &explanation.forbidden {
         page.line(4, 14, &[(DIM, "cause     ".into()), (PLAIN, forbidden.remark())]);

@@ -104,9 +104,15 @@ impl Explanation {
         Self { summary, forbidden: None, found: Some(found.to_owned()) }
     }
 
-    /// What was found, for the end of a story.
+    /// What was found, for the end of a story. Further lines may quote a server's log.
     pub(crate) fn found_in(&self, story: &Story) -> String {
         self.found.clone().unwrap_or_else(|| words::found(story))
+    }
+
+    /// The same with a label, and with a full stop unless further lines follow.
+    pub(crate) fn labelled_finding(&self, story: &Story) -> String {
+        let found = self.found_in(story);
+        format!("Found: {found}{}", if found.contains('\n') { "" } else { "." })
     }
 
     /// The remark on this step, if it is the forbidden one.

@@ -460,7 +460,9 @@ impl<'a> Builder<'a> {
         let clause = if story.clause.is_empty() { String::new() } else { format!(" ({})", story.clause) };
         if !words::is_path(story) {
             self.wide(&format!("Expected: {}{clause}", story.summary), NOTE, Tone::Plain, 4);
-            self.wide(&format!("Found: {}.", self.explanation.found_in(story)), NOTE, Tone::Plain, 8);
+            for line in self.explanation.labelled_finding(story).lines() {
+                self.wide(line, NOTE, Tone::Plain, 8);
+            }
         }
         let last = story.steps.len();
         self.y += 4;
