@@ -8,7 +8,7 @@ use super::script::Script;
 use super::topics::{PREFERRED, UNKNOWN_BROKER};
 use crate::workload::kafka::settings::{SNAPSHOT_BYTES, USUAL_SNAPSHOT_BYTES};
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms, wrong};
 
 /// Kafka forgets after ten seconds what it has sent.
 const QUOTA_WINDOW_MS: u64 = 9000;
@@ -57,6 +57,11 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
     unlisted.ok("a second replica", unlisted.reassign(Some(&[ids[0], ids[2]]))).await?;
     sleep_ms(1000).await;
     same("the number of moves that a throttle holds back", s.reassignments().await?.len(), 1)?;
+    // A replica that may copy everything, and then waits to join the ISR, also holds the move back.
+    let (copied, all) = (stored_bytes(s, lagging).await?, stored_bytes(s, spare).await?);
+    if copied >= all {
+        return Err(wrong("the bytes of a throttled replica", &copied, &format_args!("fewer than {all}")));
+    }
     same("the records that a throttle leaves a consumer", s.keyed_records(8, 1, false).await?.len(), 2)?;
     unlisted.await_isr(&[spare, lagging]).await?;
     s.attempt.end_deadline();
@@ -70,6 +75,10 @@ async fn throttled_move(s: &mut Script, side: &str, list: Option<&str>, next_rat
         s.set_on_brokers(Some(node), &rate, None).await?;
     }
     s.await_isr(&nodes).await
+}
+
+async fn stored_bytes(s: &mut Script, node: Node) -> Step<i64> {
+    Ok(s.stored(node).await?.iter().map(|(size, ..)| size).sum())
 }
 
 /// A follower's first response exceeds its rate, but leaves it no lag. So it fetches on, and joins the ISR.
