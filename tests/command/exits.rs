@@ -30,6 +30,7 @@ fn violates(output: &Output) {
     let code = if printed.contains("the machine was too slow") { 3 } else { 1 };
     assert_eq!(output.status.code(), Some(code), "{printed}");
     contains(&printed, &["n1 exited unexpectedly", CLAUSE]);
+    assert!(!printed.contains('⏎'), "the lines of the log are joined: {printed}");
 }
 
 fn is_excused(output: &Output) {

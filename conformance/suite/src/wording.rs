@@ -2,6 +2,12 @@
 
 use std::fmt::Display;
 
+/// The first line of a message, without the words that announce a server's log.
+#[doc(hidden)]
+pub fn first_line(message: &str) -> &str {
+    message.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:")
+}
+
 /// Joins the items with a separator.
 pub(crate) fn join(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)

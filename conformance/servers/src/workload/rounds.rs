@@ -314,7 +314,10 @@ impl Judge<'_> {
         (failure.found, failure.expected) = (anomaly.found.clone(), anomaly.expected.clone());
         failure.operations = history.listing(anomaly);
         failure.operations.extend(messages.iter().map(|message| format!("\n{:8} {message}", "")));
-        let story = history.story(anomaly, self.name, &self.request.observer.repeat(self.seed));
+        // The story's summary is one sentence, without a server's log.
+        let mut brief = anomaly.clone();
+        brief.found = first_line(&anomaly.found).trim_end_matches('.').to_owned();
+        let story = history.story(&brief, self.name, &self.request.observer.repeat(self.seed));
         failure.story = Some(story).filter(|story| !story.steps.is_empty());
         failure
     }

@@ -8,7 +8,7 @@ use crate::checks::is_data_loss;
 use crate::results::{CaseReport, Report, Verdict, quoted};
 use crate::scenario::{self, Scenario};
 use crate::selection::Profile;
-use crate::wording::names;
+use crate::wording::{first_line, names};
 
 /// The number of failures named in the last lines.
 const FAILURES_NAMED: usize = 5;
@@ -89,12 +89,6 @@ pub(super) fn profiles(report: &Report) -> String {
 
 fn was_played(verdict: Verdict) -> bool {
     !matches!(verdict, Verdict::Skip | Verdict::Inconclusive)
-}
-
-/// The first line of a message, without the words that announce a server's log.
-#[doc(hidden)]
-pub fn first_line(message: &str) -> &str {
-    message.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:")
 }
 
 /// Lists the failures, worst first, with the command that draws the worst one.

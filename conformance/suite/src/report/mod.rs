@@ -16,4 +16,5 @@ pub mod html;
 pub mod junit;
 pub mod terminal;
 
-pub use closing::{first_line, worst_first};
+pub use crate::wording::first_line;
+pub use closing::worst_first;

@@ -12,7 +12,7 @@ use highwater_model::trace::{Event, Lane, LaneKind, LaneView, Mark, Scene, Step,
 
 use crate::play::{self, Played};
 use crate::scenario::{Member, Scenario, ScenarioKind};
-use crate::wording::when;
+use crate::wording::{first_line, when};
 
 /// What a story is about.
 #[derive(Debug, Clone, Copy)]
@@ -66,12 +66,14 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     let failure = played.verdict.failure();
     if let (Some(last), Some(failure)) = (drafts.last_mut(), failure) {
         last.is_quiet = false;
-        last.about = lane_named_in(&failure.found, &lanes).unwrap_or(last.about);
+        // Further lines may quote a server's log, which is too long for notes.
+        let found = first_line(&failure.found);
+        last.about = lane_named_in(found, &lanes).unwrap_or(last.about);
         // A note is shown after its lane's name.
         let name = lanes.get(last.about).map(|lane| format!("{} ", lane.name)).unwrap_or_default();
-        let text = match failure.found.strip_prefix(&name) {
+        let text = match found.strip_prefix(&name) {
             Some(rest) => rest.to_owned(),
-            None => format!("found {}", failure.found),
+            None => format!("found {found}"),
         };
         let notes = if scenario.is_of_cluster() { pieces(&text) } else { vec![text] };
         last.events.extend(notes.into_iter().map(|text| note(last.about, Mark::Expire, text)));
