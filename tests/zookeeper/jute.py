@@ -3,6 +3,7 @@
 import socket
 import struct
 from collections.abc import Iterable
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
 WAIT_TIMEOUT = 120
@@ -112,7 +113,9 @@ class Connection:
     def __init__(self, address: tuple[str, int], source: str) -> None:
         self.socket = socket.create_connection(address, WAIT_TIMEOUT, (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.port: int = self.socket.getsockname()[1]
+        host, port = self.socket.getsockname()[:2]
+        # Connections from different addresses may get the same port.
+        self.source: tuple[IPv4Address | IPv6Address, int] = (ip_address(host), port)
         self.server_port = address[1]
         self.input = self.socket.makefile("rb")
         self.xid = 0

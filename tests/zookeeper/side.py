@@ -6,6 +6,7 @@ Its results name sessions, connections and epochs by the order of their appearan
 import re
 import time
 from contextlib import suppress
+from ipaddress import ip_address
 from typing import Any
 
 from ensemble import Ensemble, wait
@@ -20,6 +21,7 @@ SETTINGS = (
     "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n"
 )
 SYNC: list[Request] = [("sync", "/")]
+SOURCE = re.compile(r"(/(?:\d+(?:\.\d+){3}|\[[\d:]+\]):)(\d+)")
 # Numbers that depend on a clock, on the files' padding or on the process.
 MEASURED = re.compile(
     r"((?:est|lresp|llat|minlat|avglat|maxlat|dataDirSize|dataLogSize|clientPort|electionPort|quorumPort)=|dir_size: |"
@@ -169,10 +171,10 @@ class Side:
         text = re.sub(r"(Sent: |packets_sent\t)(\d+)", lambda found: f"{found[1]}{int(found[2]) - self.pieces[server]}", text)
         self.pieces[server] += pieces
         port = self.ensemble.client_ports[server]
-        ports = {each.port: f"c{name}" for name, each in self.connections.items() if port == each.server_port}
-        ports |= {connection.port: "word", self.barriers[server].port: "barrier"}
+        clients = {each.source: f"c{name}" for name, each in self.connections.items() if port == each.server_port}
+        clients |= {connection.source: "word", self.barriers[server].source: "barrier"}
         text = MEASURED.sub(r"\1N", text).replace(str(self.ensemble.work), "WORK")
-        text = re.sub(r"(/(?:[\d.]+|\[[\d:]+\]):)(\d+)", lambda found: found[1] + ports.get(int(found[2]), "other"), text)
+        text = SOURCE.sub(lambda found: found[1] + clients.get((ip_address(found[1][1:-1].strip("[]")), int(found[2])), "other"), text)
         text = re.sub(r"(:barrier\[)\d\]\(.*", r"\1", text)
         text = re.sub(r"(max: )\d+/\d+\.\d+/\d+|(avg_latency\t)\d+\.\d+", r"\1\2N", text)
         text = re.sub(r"expire at \w{3} \w{3} \d\d [\d:]{8} \w+ \d{4}:", "expire at DATE:", text)
