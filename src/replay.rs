@@ -119,7 +119,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
 pub(crate) fn explanation(case: &CaseReport) -> Explanation {
     let (Some(story), Some(failure)) = (&case.story, &case.failure) else { return Explanation::default() };
     // A server's log is quoted only at the end of the story.
-    let mut explanation = Explanation::of_failure(story, first_line(&failure.found).trim_end_matches('.'));
+    let mut explanation = Explanation::of_failure(story, first_line(&failure.found));
     explanation.found = Some(failure.found.clone());
     explanation
 }

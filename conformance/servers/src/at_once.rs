@@ -55,7 +55,7 @@ impl Starter {
         stop_own();
         self.try_two().map(|()| count).map_err(|fault| {
             let why = if let Fault::Broken(why) = fault { why } else { fault.to_string() };
-            refusal(&format!("beside another cluster, {}", first_line(&why).trim_end_matches('.')))
+            refusal(&format!("beside another cluster, {}", first_line(&why)))
         })
     }
 

@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
-/// The first line of a message, without the words that announce a server's log.
+/// The first line of a message, without its full stop and the words that announce a server's log.
 #[doc(hidden)]
 pub fn first_line(message: &str) -> &str {
-    message.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:")
+    message.lines().next().unwrap_or_default().trim_end_matches(" Its last lines:").trim_end_matches('.')
 }
 
 /// Joins the items with a separator.

@@ -35,6 +35,12 @@ pub fn head(title: &str, style: &str) -> Markup {
     }
 }
 
+/// Text that keeps its line breaks. The conformance report uses it too; it is not a stable interface.
+#[doc(hidden)]
+pub fn lines(text: &str) -> Markup {
+    html! { @for (place, line) in text.lines().enumerate() { @if place > 0 { br; } (clean(line)) } }
+}
+
 /// Renders `story` as an HTML page.
 pub fn render(story: &Story) -> String {
     render_explained(story, &Explanation::default())
@@ -299,12 +305,7 @@ fn verdict(story: &Story, explanation: &Explanation) -> Markup {
         div class="verdict" hidden[words::is_path(story)] {
             p { strong { (clean(&words::outcome(story))) } (code(&story.clause)) }
             p { "Expected: " (clean(&story.summary)) }
-            p {
-                @for (place, line) in explanation.labelled_finding(story).lines().enumerate() {
-                    @if place > 0 { br; }
-                    (clean(line))
-                }
-            }
+            p { (lines(&explanation.labelled_finding(story))) }
         }
     }
 }

@@ -316,7 +316,7 @@ impl Judge<'_> {
         failure.operations.extend(messages.iter().map(|message| format!("\n{:8} {message}", "")));
         // The story's summary is one sentence, without a server's log.
         let mut brief = anomaly.clone();
-        brief.found = first_line(&anomaly.found).trim_end_matches('.').to_owned();
+        brief.found = first_line(&anomaly.found).to_owned();
         let story = history.story(&brief, self.name, &self.request.observer.repeat(self.seed));
         failure.story = Some(story).filter(|story| !story.steps.is_empty());
         failure

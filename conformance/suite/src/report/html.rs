@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_model::trace::html::head;
+use highwater_model::trace::html::{head, lines};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::words::clean;
 use highwater_model::trace::{Story, svg};
@@ -226,10 +226,6 @@ fn failure(report: &Report, case: &CaseReport, failure: &Failure, diagrams: &mut
             @if let Some(story) = &case.story { div class="diagram" { (PreEscaped(diagram(story, *diagrams))) } }
         }
     }
-}
-
-fn lines(text: &str) -> Markup {
-    html! { @for (place, line) in text.lines().enumerate() { @if place > 0 { br; } (clean(line)) } }
 }
 
 fn class(case: &CaseReport) -> &'static str {

@@ -292,7 +292,7 @@ target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
         let output = plain(&report(vec![exited]));
         let found = "  found     n1 exited. Its last lines:\n              | one\n              | two\n";
         assert!(output.contains(found), "{output}");
-        assert!(output.contains("worst failure  workload-kafka  n1 exited. (breaks"), "{output}");
+        assert!(output.contains("worst failure  workload-kafka  n1 exited (breaks"), "{output}");
     }
 
     #[test]
