@@ -149,6 +149,10 @@ pub(crate) struct ConformanceArguments {
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "target", conflicts_with = "random")]
     #[cfg_attr(feature = "full", arg(value_parser = highwater_conformance_servers::sequence_names(), hide_possible_values = true))]
     pub(crate) sequence: Vec<String>,
+    /// Leave this sequence out of the workload's random faults; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "target", conflicts_with_all = ["random", "sequence"])]
+    #[cfg_attr(feature = "full", arg(value_parser = highwater_conformance_servers::sequence_names(), hide_possible_values = true))]
+    pub(crate) except_sequence: Vec<String>,
     /// Save all of the workload's histories here. By default only a failure's is saved, in the working directory
     #[arg(long, value_name = "DIR", requires = "target", conflicts_with = "random")]
     pub(crate) histories: Option<PathBuf>,

@@ -75,6 +75,7 @@ pub(super) fn plan(
         ("--nodes", arguments.nodes.is_some()),
         ("--dedicated-controllers", arguments.dedicated_controllers),
         ("--sequence", !arguments.sequence.is_empty()),
+        ("--except-sequence", !arguments.except_sequence.is_empty()),
         ("--histories", arguments.histories.is_some()),
     ] {
         if is_given && !parts.iter().any(Part::is_workload) {
@@ -99,6 +100,7 @@ pub(super) fn plan(
     plan.workload.dedicated_controllers = arguments.dedicated_controllers;
     plan.workload.histories.clone_from(&arguments.histories);
     plan.workload.sequences.clone_from(&arguments.sequence);
+    plan.workload.except_sequences.clone_from(&arguments.except_sequence);
     plan.parts = parts;
     plan.time = arguments.search_time;
     plan.schedules = arguments.schedules.map(|count| count as usize);

@@ -98,6 +98,22 @@ fn only_chosen_sequences_are_drawn_and_each_must_be_played() {
 }
 
 #[test]
+fn excluded_sequences_are_not_drawn_and_are_reported() {
+    let flags = "--nodes 1 --workload-time 5s --except-sequence quick-restart,failover,outage,clean-restart";
+    let (printed, history) = run(0, "zookeeper", flags);
+    contains(&printed, &["clean-restart, failover, outage, quick-restart (excluded with --except-sequence)"]);
+    assert!(history.matches("end in a torn write").count() > 2 && !history.contains(r#""pause""#));
+}
+
+#[test]
+fn sequences_are_either_chosen_or_excluded_and_only_for_a_workload() {
+    let line = "conformance --target reference --except-sequence outage";
+    prints(2, &format!("{line} workload --sequence failover"), &["cannot be used with"]);
+    prints(2, &format!("{line} KH"), &["--except-sequence: no workload is selected"]);
+    prints(2, &format!("{line}s workload"), &["'outages'", "pending-shrink"]);
+}
+
+#[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_ensemble_needs_its_deposed_leader() {
     let (_, history) = run(0, "zookeeper", "--nodes 3 --workload-time 1s --sequence needed-controller");

@@ -52,6 +52,8 @@ pub(super) struct Round<'a> {
     pub(super) turns: Option<&'a Turns>,
     /// If there are any, no other sequence is drawn.
     pub(super) sequences: &'a [String],
+    /// These are never drawn.
+    pub(super) except_sequences: &'a [String],
 }
 
 /// A violation that no operation shows.

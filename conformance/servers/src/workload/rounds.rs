@@ -104,6 +104,7 @@ pub(super) fn run<W: Workload>(
         is_alone: !is_cheap,
         turns: (!is_simulated).then_some(&turns),
         sequences: &request.options.sequences,
+        except_sequences: &request.options.except_sequences,
     };
     // Virtual time is shared out, so the result does not depend on the number of threads.
     let count = (in_turn as u64).saturating_mul(if is_simulated { 1 } else { at_once as u64 });

@@ -50,7 +50,7 @@ pub(super) async fn run<W: Workload>(
     nemesis: &mut Nemesis<'_, W::Op>,
     context: &Context<W::Op>,
     rng: Rng,
-    Round { turns, extension, sequences, .. }: Round<'_>,
+    Round { turns, extension, sequences, except_sequences, .. }: Round<'_>,
     mut end: Instant,
 ) -> Result<(), Stop> {
     let (size, statuses, mut checked) = (nemesis.all().len(), &context.statuses, 0);
@@ -59,6 +59,9 @@ pub(super) async fn run<W: Workload>(
         possible.extract_if(.., |it| !sequences.is_empty() && sequences.iter().all(|name| name != it.1))
     {
         statuses.record_sequence(name, Some("not chosen with --sequence".into()));
+    }
+    for (_, name, _) in possible.extract_if(.., |it| except_sequences.iter().any(|name| name == it.1)) {
+        statuses.record_sequence(name, Some("excluded with --except-sequence".into()));
     }
     let weights = possible.iter().map(|&(sequence, _, weight)| (sequence, weight));
     let mut draws = Draws::new(weights, turns.filter(|_| size >= 3));

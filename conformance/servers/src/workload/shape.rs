@@ -153,6 +153,7 @@ mod tests {
             is_alone: false,
             turns: None,
             sequences: &[],
+            except_sequences: &[],
         };
         let shape = draw::<Kafka>(&launch, round, &mut Rng::with_seed(1), &Statuses::default());
         let shape = shape.map_err(|fault| fault.to_string())?;

@@ -69,6 +69,7 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
         words.extend(plan.workload.nodes.map(|nodes| format!("--nodes {nodes}")));
         words.extend(plan.workload.dedicated_controllers.then(|| "--dedicated-controllers".to_owned()));
         words.extend(plan.workload.sequences.iter().map(|name| format!("--sequence {name}")));
+        words.extend(plan.workload.except_sequences.iter().map(|name| format!("--except-sequence {name}")));
         // A real cluster that runs alone plays other sequences.
         words.extend(
             target.asked.filter(|_| target.starts_processes).map(|count| format!("--threads {count}")),

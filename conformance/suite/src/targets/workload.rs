@@ -17,6 +17,8 @@ pub struct WorkloadOptions {
     pub dedicated_controllers: bool,
     /// The names of the only sequences of faults that are drawn. If there are none, all are.
     pub sequences: Vec<String>,
+    /// The names of sequences of faults that are never drawn.
+    pub except_sequences: Vec<String>,
     /// Where to save all histories. By default only those of failures are saved, in the working directory.
     pub histories: Option<PathBuf>,
 }
