@@ -106,6 +106,13 @@ fn excluded_sequences_are_not_drawn_and_are_reported() {
 }
 
 #[test]
+fn run_that_excludes_every_sequence_is_inconclusive() {
+    let all = "quick-restart,failover,outage,clean-restart,torn-write";
+    let (printed, _) = run(3, "zookeeper", &format!("--nodes 1 --workload-time 5s --except-sequence {all}"));
+    contains(&printed, &["no sequence of faults was played; name fewer in --except-sequence"]);
+}
+
+#[test]
 fn sequences_are_either_chosen_or_excluded_and_only_for_a_workload() {
     let line = "conformance --target reference --except-sequence outage";
     prints(2, &format!("{line} workload --sequence failover"), &["cannot be used with"]);

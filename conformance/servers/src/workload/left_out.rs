@@ -103,6 +103,12 @@ impl LeftOut {
         (!self.played.contains(&part)).then(|| format!("--sequence {name} was not played: {why}"))
     }
 
+    /// Why a run that excludes some of these sequences has no verdict, if it played none of the others.
+    pub(super) fn why_none_played(&self, sequences: &[&str]) -> Option<String> {
+        let why = "no sequence of faults was played; name fewer in --except-sequence, or try a longer --workload-time";
+        sequences.iter().all(|name| !self.has_played(SEQUENCE, name)).then(|| why.to_owned())
+    }
+
     /// One line for each kind and reason.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut by_reason = BTreeMap::<(&str, String), Vec<&str>>::new();

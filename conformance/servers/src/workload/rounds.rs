@@ -19,7 +19,7 @@ use super::recorder::lock;
 use super::round::{self, Played, Round};
 use super::scripts::shares::{self, Shares};
 use super::sequences::Turns;
-use super::{Clusters, Workload, scripts, shape};
+use super::{Clusters, Workload, scripts, sequence_names, shape};
 use crate::machine::CORES;
 use crate::nodes::Logs;
 
@@ -169,7 +169,10 @@ pub(super) fn run<W: Workload>(
         totals.early_end =
             Some(if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" });
     }
-    let unplayed = round.sequences.iter().find_map(|name| totals.left_out.why_unplayed(name));
+    let unplayed = match round.except_sequences {
+        [] => round.sequences.iter().find_map(|name| totals.left_out.why_unplayed(name)),
+        _ => totals.left_out.why_none_played(&sequence_names()),
+    };
     let mut report = totals.finish()?;
     report.inconclusive = report.inconclusive.or(unplayed);
     Ok(report)
