@@ -153,7 +153,7 @@ fn write_random(
 /// a verdict instead.
 pub(crate) fn prepare() -> Result<(), Failure> {
     searching::catch_interrupts()?;
-    std::panic::set_hook(Box::new(|_| {}));
+    crate::panics::silence();
     Ok(())
 }
 

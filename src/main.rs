@@ -32,6 +32,7 @@ mod input;
 mod launch;
 mod models;
 mod output;
+mod panics;
 #[cfg(feature = "full")]
 mod processes;
 mod progress;
@@ -78,7 +79,7 @@ fn main() -> ExitCode {
             return if refusal.use_stderr() { Exit::Usage.into() } else { Exit::Holds.into() };
         }
     };
-    let result = match &arguments.subcommand {
+    let result = panics::report(|| match &arguments.subcommand {
         Subcommand::Check(arguments) => check::run(arguments),
         Subcommand::Explain(arguments) => explain::run(arguments),
         Subcommand::Flaws(arguments) => flaws::run(arguments),
@@ -148,7 +149,7 @@ fn main() -> ExitCode {
         Subcommand::Completions { shell } => documentation::completions(*shell),
         Subcommand::Man { directory } => documentation::man(directory),
         Subcommand::Schema { which } => documentation::schema(*which),
-    };
+    });
     match result {
         Ok(exit) => exit.into(),
         Err(failure) => {

@@ -33,7 +33,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     }
     searching::catch_interrupts()?;
     // A node's panic is reported as a violation instead.
-    std::panic::set_hook(Box::new(|_| {}));
+    crate::panics::silence();
     let json = arguments.json.as_deref().map(Sink::open).transpose()?;
     if let Some(path) = &arguments.scenario {
         return replay(arguments, json.as_ref(), path);
