@@ -12,14 +12,14 @@ use crate::support::{command, contains, ends, fed, scratch, utf8};
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 
 /// A standalone server and its address.
-struct Server {
+pub(crate) struct Server {
     process: Child,
-    address: String,
+    pub(crate) address: String,
     _directory: TempDir,
 }
 
 impl Server {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self::start_with(Command::new(HIGHWATER), "")
     }
 

@@ -16,6 +16,7 @@ mod files;
 mod flags;
 mod formats;
 mod init;
+mod invalid_responses;
 mod launch;
 mod power_loss;
 mod quick;

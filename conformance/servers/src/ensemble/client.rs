@@ -74,17 +74,16 @@ struct Actor {
 impl Client {
     /// Creates a client of these servers.
     pub(crate) async fn new(name: Name, servers: &[String], shared: Shared) -> Result<Self, Fault> {
-        let line = Line::open(servers).await;
-        let line = line.map_err(|error| Fault::Broken(format!("cannot open a proxy for {name}: {error}")))?;
-        let proxies: Vec<String> = line.proxies.iter().map(ToString::to_string).collect();
-        let servers = proxies.join(",") + &shared.root;
+        let line = Line::open(servers).await?;
+        let servers = line.connect_string() + &shared.root;
         let actor = Actor { name, servers, session: Default::default(), offers: false.into(), shared };
         Ok(Self { line, actor: Arc::new(actor), campaign: None })
     }
 
     /// Returns its session, opening one if it has no live session.
     pub(crate) async fn session(&self, within: Duration) -> Result<Session, Fault> {
-        self.actor.session_within(within).await
+        let session = self.actor.session_within(within).await;
+        self.line.check().and(session)
     }
 
     /// Makes it a candidate.
@@ -151,7 +150,9 @@ impl Client {
         within: Duration,
     ) -> Result<u64, Fault> {
         let session = self.session(within).await?;
-        match tokio::time::timeout(within, change(&session, changes, settings)).await {
+        let changed = tokio::time::timeout(within, change(&session, changes, settings)).await;
+        self.line.check()?;
+        match changed {
             Ok(Ok(())) => Ok(self.line.state.borrow().zxid),
             Ok(Err(cause)) => Err(fault_of(cause)),
             Err(_) => Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))),

@@ -6,8 +6,8 @@
 //!        ◄──                                              ◄──
 //! ```
 //! This can cut a client off from any service without root and without either side being told. It can drop a
-//! response but not its request. It also counts a client's events on the wire, whoever wrote the client. Of
-//! ZooKeeper's protocol it understands only frame lengths, xids and request types.
+//! response but not its request. It also counts a client's events on the wire, whoever wrote the client. A
+//! response that cannot be decoded closes its connection, and is a violation.
 //!
 //! # Difference from a real network
 //! A connection that the client abandoned while it was cut off never reaches the server, not even late.
@@ -19,11 +19,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_conformance_suite::scenario::Call;
+use highwater_conformance_suite::targets::Fault;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+
+use super::responses::Responses;
 
 /// The maximum length of a client or server message. A znode holds at most 1 MiB.
 const FRAME_MAX: usize = 16 << 20;
@@ -49,6 +52,8 @@ pub(crate) struct State {
     pub(crate) zxid: u64,
     /// The session's id and password.
     pub(crate) session: Option<(i64, Vec<u8>)>,
+    /// The first invalid frame, and the server that sent it.
+    invalid: Option<String>,
 }
 
 /// One client's proxies to the servers. Dropping it closes all its connections.
@@ -56,21 +61,42 @@ pub(crate) struct State {
 pub(crate) struct Line {
     pub(crate) state: watch::Sender<State>,
     /// The addresses that the client connects to.
-    pub(crate) proxies: Vec<SocketAddr>,
-    _proxies: JoinSet<()>,
+    proxies: Vec<SocketAddr>,
+    tasks: JoinSet<()>,
 }
 
 impl Line {
     /// Opens a proxy to each of these servers, given as `HOST:PORT`.
-    pub(crate) async fn open(servers: &[String]) -> io::Result<Self> {
+    pub(crate) async fn open(servers: &[String]) -> Result<Self, Fault> {
+        let broken = |error| Fault::Broken(format!("cannot open a proxy for a client: {error}"));
         let state = watch::Sender::new(State::default());
         let (mut proxies, mut tasks) = (Vec::new(), JoinSet::new());
         for server in servers {
-            let listener = TcpListener::bind("127.0.0.1:0").await?;
-            proxies.push(listener.local_addr()?);
+            let listener = TcpListener::bind("127.0.0.1:0").await.map_err(broken)?;
+            proxies.push(listener.local_addr().map_err(broken)?);
             tasks.spawn(attend(listener, server.clone(), state.clone()));
         }
-        Ok(Self { state, proxies, _proxies: tasks })
+        Ok(Self { state, proxies, tasks })
+    }
+
+    /// The addresses of its proxies, as a client takes them.
+    pub(crate) fn connect_string(&self) -> String {
+        Vec::from_iter(self.proxies.iter().map(ToString::to_string)).join(",")
+    }
+
+    /// Lets its proxies run until the runtime ends, so that a session that is dropped with it still closes.
+    pub(crate) fn detached(mut self) -> Self {
+        self.tasks.detach_all();
+        self
+    }
+
+    /// # Errors
+    /// If a server has sent an invalid frame.
+    pub(crate) fn check(&self) -> Result<(), Fault> {
+        let Some(found) = self.state.borrow().invalid.clone() else { return Ok(()) };
+        Err(Fault::Violated(format!(
+            "coordination/order/2: found that {found}; expected a response to each request, in order"
+        )))
     }
 }
 
@@ -101,25 +127,44 @@ async fn connect(near: TcpStream, server: &str, state: &watch::Sender<State>) ->
     let (there, back) = (way(false), way(true));
     let (read, write_near) = near.into_split();
     let (sender, frames_there) = mpsc::unbounded_channel();
-    readers.spawn(read_frames(read, sender, there.gone.clone()));
+    let responses = Arc::new(Mutex::new(Responses::default()));
+    let expected = Arc::clone(&responses);
+    readers.spawn(read_frames(read, sender, there.gone.clone(), move |frame| {
+        frame.map(|frame| expected.lock().unwrap_or_else(PoisonError::into_inner).expect(frame)).is_ok()
+    }));
     there.open().await?;
     let far = TcpStream::connect(server).await?;
     far.set_nodelay(true)?;
     let (read, write_far) = far.into_split();
     let (sender, frames_back) = mpsc::unbounded_channel();
-    readers.spawn(read_frames(read, sender, back.gone.clone()));
+    let (server, state) = (server.to_owned(), state.clone());
+    readers.spawn(read_frames(read, sender, back.gone.clone(), move |frame| {
+        let checked = frame.and_then(|it| responses.lock().unwrap_or_else(PoisonError::into_inner).check(it));
+        let Err(found) = checked else { return true };
+        state.send_modify(|state| _ = state.invalid.get_or_insert(format!("{server} sent {found}")));
+        false
+    }));
     tokio::select! {
         ended = there.forward(frames_there, write_far) => ended,
         ended = back.forward(frames_back, write_near) => ended,
     }
 }
 
-/// Reads frames eagerly, so that a disconnect of the other side is noticed.
-async fn read_frames(mut from: OwnedReadHalf, to: mpsc::UnboundedSender<Vec<u8>>, gone: Arc<AtomicBool>) {
-    while let Ok(length) = from.read_u32().await {
-        let Some(length) = usize::try_from(length).ok().filter(|length| *length <= FRAME_MAX) else { break };
+/// Reads frames eagerly, so that a disconnect of the other side is noticed. It goes on as long as `accepts` does, which gets each frame or
+/// why it cannot be read.
+async fn read_frames(
+    mut from: OwnedReadHalf,
+    to: mpsc::UnboundedSender<Vec<u8>>,
+    gone: Arc<AtomicBool>,
+    accepts: impl Fn(Result<&[u8], String>) -> bool,
+) {
+    while let Ok(length) = from.read_i32().await {
+        let Some(length) = usize::try_from(length).ok().filter(|length| *length <= FRAME_MAX) else {
+            accepts(Err(format!("a frame of {length} bytes")));
+            break;
+        };
         let mut frame = vec![0; length];
-        if from.read_exact(&mut frame).await.is_err() || to.send(frame).is_err() {
+        if from.read_exact(&mut frame).await.is_err() || !accepts(Ok(&frame)) || to.send(frame).is_err() {
             break;
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! suite ── traits ──► system ──► nodes ──► process, network: as for brokers
-//!                        ├─────► server: srvr and reads, at a single server
+//!                        ├─────► server: srvr, and reads through a line of its own
 //!                        └─────► client ──► line ──► any server
 //! ```
 //! The candidates come from `highwater-election`. Each scenario has its own tree under a randomly named
@@ -13,6 +13,7 @@ mod burst;
 mod client;
 mod line;
 mod ready;
+mod responses;
 mod server;
 mod system;
 mod version;

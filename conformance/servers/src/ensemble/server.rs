@@ -10,21 +10,43 @@ use highwater_election::zookeeper_client::{Client as Session, Error as Cause};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::line::Line;
+
 /// The timeout for a server's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of the session used for reads.
 const SESSION: Duration = Duration::from_secs(10);
 
+/// The most that is read of a response that ends with its connection.
+const RESPONSE_BYTES_MAX: u64 = 1 << 16;
+
 /// A server, as the suite sees it.
 pub(crate) struct Server {
     /// `HOST:PORT`.
     pub(crate) address: String,
+    /// For the suite's own sessions.
+    line: Option<Line>,
     reader: Option<Session>,
 }
 
 impl Server {
     pub(crate) fn new(address: String) -> Self {
-        Self { address, reader: None }
+        Self { address, line: None, reader: None }
+    }
+
+    /// The `HOST:PORT` of a proxy that checks its responses.
+    pub(crate) async fn proxy(&mut self) -> Result<String, Fault> {
+        let line = match &mut self.line {
+            Some(line) => line,
+            none => none.insert(Line::open(std::slice::from_ref(&self.address)).await?.detached()),
+        };
+        Ok(line.connect_string())
+    }
+
+    /// # Errors
+    /// If it has sent an invalid frame to that proxy.
+    pub(crate) fn check(&self) -> Result<(), Fault> {
+        self.line.iter().try_for_each(Line::check)
     }
 
     /// Drops the read session after the server has stopped, so that the next read opens a new one.
@@ -48,7 +70,9 @@ impl Server {
 
     /// Returns its copy of a znode under `root`.
     pub(crate) async fn znode(&mut self, root: &str, path: &str) -> Result<Option<Znode>, Fault> {
-        let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.read(root, path)).await;
+        let place = self.proxy().await? + root;
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.read(&place, path)).await;
+        self.check()?;
         let cause = match read {
             Ok(Ok(znode)) => return Ok(Some(znode)),
             Ok(Err(Cause::NoNode)) => return Ok(None),
@@ -59,13 +83,12 @@ impl Server {
         Err(Fault::InDoubt(format!("{}: {cause}", self.address)))
     }
 
-    async fn read(&mut self, root: &str, path: &str) -> Result<Znode, Cause> {
+    async fn read(&mut self, place: &str, path: &str) -> Result<Znode, Cause> {
         let reader = match &self.reader {
             Some(reader) => reader.clone(),
             None => {
-                let place = format!("{}{root}", self.address);
                 let reader = Session::connector().with_session_timeout(SESSION).with_fail_eagerly();
-                self.reader.insert(reader.connect(&place).await?).clone()
+                self.reader.insert(reader.connect(place).await?).clone()
             }
         };
         let (data, stat) = reader.get_data(path).await?;
@@ -86,7 +109,7 @@ async fn srvr(address: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"srvr").await?;
     let mut text = String::new();
-    stream.read_to_string(&mut text).await?;
+    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut text).await?;
     Ok(text)
 }
 
@@ -132,7 +155,7 @@ pub(crate) async fn expire(address: &str, id: i64, password: &[u8]) -> io::Resul
         }
         stream.write_all(&request).await?;
         let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
+        stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut answer).await?;
         // Length, version, timeout, and the session id, which is 0 if the session does not exist.
         if answer.get(12..20).is_some_and(|session| session == [0; 8]) {
             return Ok(());

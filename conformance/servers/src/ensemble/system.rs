@@ -30,6 +30,8 @@ pub(crate) type ReusableNodes = Rc<RefCell<Option<Nodes>>>;
 const EXPIRING: Duration = Duration::from_secs(20);
 /// How long a server that responds is given to join a leader, while a step waits for one of its messages.
 const JOINING: Duration = Duration::from_secs(2);
+/// The timeout for creating a scenario's root.
+const PLANTING: Duration = Duration::from_secs(30);
 /// The timeout for cleaning up after a scenario.
 const SWEEPING: Duration = Duration::from_secs(5);
 
@@ -76,25 +78,43 @@ impl Ensemble {
         self.addresses().join(",")
     }
 
+    /// The connection string for the suite's own sessions.
+    fn proxies(&mut self) -> Result<String, Fault> {
+        let proxies = self.servers.values_mut().map(|server| self.runtime.block_on(server.proxy()));
+        Ok(proxies.collect::<Result<Vec<_>, _>>()?.join(","))
+    }
+
     fn plant(&mut self) -> Result<(), Fault> {
-        let (all, root) = (self.all(), self.shared.root.clone());
-        let plant = async |edition: ProtocolVersion| {
-            let session = edition.connector().connect(&all).await?;
-            session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.map(drop)
+        let (proxies, root) = (self.proxies()?, self.shared.root.clone());
+        let create = async |edition: ProtocolVersion| {
+            let session = edition.connector().connect(&proxies).await?;
+            session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await?;
+            Ok(edition)
         };
-        let mut planted = self.runtime.block_on(plant(ProtocolVersion::Current));
-        if planted == Err(Cause::Unimplemented) {
-            self.shared.edition = ProtocolVersion::Old;
-            planted = self.runtime.block_on(plant(ProtocolVersion::Old));
-        }
-        planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
+        let plant = async {
+            match create(ProtocolVersion::Current).await {
+                Err(Cause::Unimplemented) => create(ProtocolVersion::Old).await,
+                planted => planted,
+            }
+        };
+        let planted = self.runtime.block_on(async { tokio::time::timeout(PLANTING, plant).await });
+        self.servers.values().try_for_each(Server::check)?;
+        let cause = match planted {
+            Ok(Ok(edition)) => {
+                self.shared.edition = edition;
+                return Ok(());
+            }
+            Ok(Err(cause)) => cause.to_string(),
+            Err(_) => format!("no response within {} s", PLANTING.as_secs()),
+        };
+        Err(Fault::Broken(format!("{}: {root} cannot be created: {cause}", self.all())))
     }
 
     /// Deletes the scenario's znodes, as long as the service still responds.
     fn sweep(&mut self) {
-        let (all, root) = (self.all(), self.shared.root.clone());
+        let (Ok(proxies), root) = (self.proxies(), self.shared.root.clone()) else { return };
         let swept = async {
-            let session = Session::connect(&all).await?;
+            let session = Session::connect(&proxies).await?;
             let mut open = vec![root];
             while let Some(path) = open.last().cloned() {
                 let children = match session.list_children(&path).await {
@@ -120,6 +140,7 @@ impl Ensemble {
     fn check(&mut self) -> Result<(), Fault> {
         let checked = self.nodes.as_mut().map_or(Ok(()), Nodes::check);
         let checked = checked.and_then(|()| self.holds.iter().try_for_each(Holds::check));
+        let checked = checked.and_then(|()| self.clients.values().try_for_each(|client| client.line.check()));
         self.is_clean &= checked.is_ok();
         checked
     }
@@ -298,7 +319,8 @@ impl Candidates for Ensemble {
     }
 
     fn standing(&mut self, client: Name) -> Result<CandidateStatus, Fault> {
-        Ok(self.clients.get(&client).map(Client::standing).unwrap_or_default())
+        let Some(client) = self.clients.get(&client) else { return Ok(CandidateStatus::default()) };
+        client.line.check().map(|()| client.standing())
     }
 
     fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {
