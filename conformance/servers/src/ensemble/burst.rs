@@ -15,6 +15,7 @@ const NODE_BYTES: usize = 1_000_000;
 const SMALL_REQUESTS: usize = 1000;
 
 /// Sends `count` reads of a large znode at once, in a separate session. Every read must be answered in full.
+/// It has no proxy, whose buffers would relieve the server's.
 pub(super) async fn read(edition: ProtocolVersion, servers: &str, count: u16) -> Result<(), Fault> {
     let found = match tokio::time::timeout(RESPONSE_TIMEOUT, answered(edition, servers, count)).await {
         Ok(Ok(answered)) if answered == count => return Ok(()),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use highwater_conformance_history::operation::Protocol;
 use highwater_conformance_history::{Anomaly, Findings, History};
+use highwater_conformance_suite::play::panic_message;
 use highwater_conformance_suite::report::first_line;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadReport, WorkloadRequest};
@@ -65,7 +66,7 @@ struct Totals {
     /// The seed of the first cluster that did not start, and why.
     unstarted: Option<(u64, Fault)>,
     /// Why some rounds have no result, if all that began have started.
-    early_end: Option<&'static str>,
+    early_end: Option<String>,
 }
 
 pub(super) fn run<W: Workload>(
@@ -141,9 +142,9 @@ pub(super) fn run<W: Workload>(
             lock(&results).push((number, judged));
         }
     };
-    let panicked = std::thread::scope(|scope| {
+    let panic = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..at_once).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().filter_map(|thread| thread.join().err()).count()
+        threads.into_iter().filter_map(|thread| thread.join().err()).last()
     });
     let (mut totals, mut results) = (Totals::default(), std::mem::take(&mut *lock(&results)));
     if is_simulated {
@@ -166,8 +167,10 @@ pub(super) fn run<W: Workload>(
         }
     }
     if totals.sizes.len() as u64 != count {
-        totals.early_end =
-            Some(if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" });
+        totals.early_end = Some(match panic {
+            Some(panic) => format!("the suite itself failed: {}", panic_message(panic.as_ref())),
+            None => "the run was interrupted".to_owned(),
+        });
     }
     let unplayed = match round.except_sequences {
         [] => round.sequences.iter().find_map(|name| totals.left_out.why_unplayed(name)),
@@ -220,13 +223,13 @@ impl Totals {
     fn finish(mut self) -> Result<WorkloadReport, Fault> {
         match (self.unstarted, self.early_end) {
             (Some((_, fault)), _) if self.sizes.is_empty() => return Err(fault),
-            (None, Some(why)) if self.sizes.is_empty() => return Err(Fault::Broken(why.to_owned())),
+            (None, Some(why)) if self.sizes.is_empty() => return Err(Fault::Broken(why)),
             (Some((seed, fault)), _) => {
                 let why = if let Fault::Broken(why) = fault { why } else { fault.to_string() };
                 let why = format!("seed {seed}: the cluster did not start: {why}");
                 self.report.notes.extend(self.report.inconclusive.replace(why));
             }
-            (None, Some(why)) => _ = self.report.inconclusive.get_or_insert_with(|| why.to_owned()),
+            (None, Some(why)) => _ = self.report.inconclusive.get_or_insert(why),
             (None, None) => {}
         }
         self.sizes.sort_unstable();
@@ -429,7 +432,7 @@ mod tests {
     fn cluster_that_did_not_start_is_the_reason_even_if_another_has_one() {
         let unstarted = Some((3, Fault::Broken("n4 exited".to_owned())));
         let mut totals =
-            Totals { unstarted, early_end: Some("the run was interrupted"), ..Totals::default() };
+            Totals { unstarted, early_end: Some("the run was interrupted".into()), ..Totals::default() };
         totals.add(0, overloaded(3));
         let report = totals.finish().unwrap();
         assert_eq!(report.inconclusive.as_deref(), Some("seed 3: the cluster did not start: n4 exited"));

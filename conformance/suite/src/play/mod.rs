@@ -626,8 +626,9 @@ pub(crate) fn caught_outside_steps<T>(run: impl FnOnce() -> T) -> Result<T, Stri
         .map_err(|panic| format!("a panic outside of any step: {}", panic_message(panic.as_ref())))
 }
 
-/// Extracts a panic's message.
-pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
+/// Extracts a panic's message. Public only for `highwater-conformance-servers`.
+#[doc(hidden)]
+pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
     text.unwrap_or_else(|| "without a message".to_owned())

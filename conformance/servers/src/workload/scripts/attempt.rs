@@ -9,6 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::play::panic_message;
 use highwater_proxy::Messages;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -196,8 +197,7 @@ impl Attempt {
         let mut script = pin!(script);
         let end = poll_fn(|context| {
             catch_unwind(AssertUnwindSafe(|| script.as_mut().poll(context))).unwrap_or_else(|panic| {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                let cause = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+                let cause = panic_message(panic.as_ref());
                 let request = lock(&self.progress).waits_for.replace(NO_RESPONSE, "");
                 let found = format!("a response that the script cannot use ({cause})");
                 Poll::Ready(Err(End::Wrong { step: format!("after {request}"), found }))
