@@ -117,21 +117,23 @@ impl Client {
     }
 
     /// Closes its session, and returns once the service has seen that.
-    pub(crate) async fn close(mut self) {
+    pub(crate) async fn close(mut self) -> Result<(), Fault> {
         self.stop().await;
-        let Some(session) = self.actor.session.lock().await.take() else { return };
-        let mut states = session.state_watcher();
-        drop(session);
-        // An unreachable service never sees the close, and the client ends as if killed.
-        let _ =
-            tokio::time::timeout(SESSION, async { while !states.changed().await.is_terminated() {} }).await;
+        let session = self.actor.session.lock().await.take();
+        if let Some(mut states) = session.map(|session| session.state_watcher()) {
+            // An unreachable service never sees the close, and the client ends as if killed.
+            let closed = async { while !states.changed().await.is_terminated() {} };
+            let _ = tokio::time::timeout(SESSION, closed).await;
+        }
+        self.line.check()
     }
 
     /// Kills the client without closing its session.
-    pub(crate) async fn kill(mut self) {
+    pub(crate) async fn kill(mut self) -> Result<(), Fault> {
         // Block whatever the session sends as it shuts down.
         self.line.state.send_modify(|state| state.isolated = true);
         self.stop().await;
+        self.line.check()
     }
 
     async fn stop(&mut self) {

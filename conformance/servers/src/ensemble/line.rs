@@ -12,11 +12,10 @@
 //! # Difference from a real network
 //! A connection that the client abandoned while it was cut off never reaches the server, not even late.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_conformance_suite::scenario::Call;
 use highwater_conformance_suite::targets::Fault;
@@ -26,10 +25,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use super::responses::Responses;
+use super::frames::{Frames, Seen};
 
 /// The maximum length of a client or server message. A znode holds at most 1 MiB.
 const FRAME_MAX: usize = 16 << 20;
+
+/// How many frames may wait in a direction. A scenario needs a few, and a server that floods events must not fill the memory.
+const QUEUE_MAX: usize = 256;
 
 /// A line's observed state and its controls.
 #[derive(Debug, Clone, Default)]
@@ -116,59 +118,35 @@ async fn attend(listener: TcpListener, server: String, state: watch::Sender<Stat
 
 async fn connect(near: TcpStream, server: &str, state: &watch::Sender<State>) -> io::Result<()> {
     near.set_nodelay(true)?;
-    let mut readers = JoinSet::new();
-    let requests = Arc::new(Mutex::new(BTreeMap::new()));
-    let way = |from_service: bool| Direction {
-        state: state.clone(),
-        requests: requests.clone(),
-        from_service,
-        gone: Arc::new(AtomicBool::new(false)),
-    };
-    let (there, back) = (way(false), way(true));
+    let (mut readers, decoder) = (JoinSet::new(), Arc::new(Mutex::new(Frames::default())));
+    let [there, back] = [(); 2].map(|()| Direction { state: state.clone(), gone: Arc::default() });
     let (read, write_near) = near.into_split();
-    let (sender, frames_there) = mpsc::unbounded_channel();
-    let responses = Arc::new(Mutex::new(Responses::default()));
-    let expected = Arc::clone(&responses);
-    readers.spawn(read_frames(read, sender, there.gone.clone(), move |frame| {
-        frame.map(|frame| expected.lock().unwrap_or_else(PoisonError::into_inner).expect(frame)).is_ok()
-    }));
+    let (sender, frames_there) = mpsc::channel(QUEUE_MAX);
+    let (direction, requests) = (there.clone(), Arc::clone(&decoder));
+    readers.spawn(async move {
+        // The client is the suite's own.
+        _ = direction.read(read, &sender, |frame| Ok(lock(&requests).request(frame))).await;
+    });
     there.open().await?;
     let far = TcpStream::connect(server).await?;
     far.set_nodelay(true)?;
     let (read, write_far) = far.into_split();
-    let (sender, frames_back) = mpsc::unbounded_channel();
-    let (server, state) = (server.to_owned(), state.clone());
-    readers.spawn(read_frames(read, sender, back.gone.clone(), move |frame| {
-        let checked = frame.and_then(|it| responses.lock().unwrap_or_else(PoisonError::into_inner).check(it));
-        let Err(found) = checked else { return true };
-        state.send_modify(|state| _ = state.invalid.get_or_insert(format!("{server} sent {found}")));
-        false
-    }));
+    let (sender, frames_back) = mpsc::channel(QUEUE_MAX);
+    let (direction, server) = (back.clone(), server.to_owned());
+    readers.spawn(async move {
+        // The client sees its connection end only after this.
+        if let Err(found) = direction.read(read, &sender, |frame| lock(&decoder).response(frame)).await {
+            direction.state.send_modify(|it| _ = it.invalid.get_or_insert(format!("{server} sent {found}")));
+        }
+    });
     tokio::select! {
         ended = there.forward(frames_there, write_far) => ended,
         ended = back.forward(frames_back, write_near) => ended,
     }
 }
 
-/// Reads frames eagerly, so that a disconnect of the other side is noticed. It goes on as long as `accepts` does, which gets each frame or
-/// why it cannot be read.
-async fn read_frames(
-    mut from: OwnedReadHalf,
-    to: mpsc::UnboundedSender<Vec<u8>>,
-    gone: Arc<AtomicBool>,
-    accepts: impl Fn(Result<&[u8], String>) -> bool,
-) {
-    while let Ok(length) = from.read_i32().await {
-        let Some(length) = usize::try_from(length).ok().filter(|length| *length <= FRAME_MAX) else {
-            accepts(Err(format!("a frame of {length} bytes")));
-            break;
-        };
-        let mut frame = vec![0; length];
-        if from.read_exact(&mut frame).await.is_err() || !accepts(Ok(&frame)) || to.send(frame).is_err() {
-            break;
-        }
-    }
-    gone.store(true, Ordering::SeqCst);
+fn lock(decoder: &Mutex<Frames>) -> MutexGuard<'_, Frames> {
+    decoder.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Waits until a held message is released or dropped. Returns whether it is dropped.
@@ -177,17 +155,43 @@ async fn is_dropped(states: &mut watch::Receiver<State>, call: Call) -> bool {
     states.wait_for(is_decided).await.is_ok_and(|state| state.lost.contains(&call))
 }
 
+/// A frame without its length.
+type Frame = (Vec<u8>, Seen);
+
 /// One direction of a connection.
+#[derive(Clone)]
 struct Direction {
     state: watch::Sender<State>,
-    /// The kind of each request, by xid.
-    requests: Arc<Mutex<BTreeMap<i32, Call>>>,
-    from_service: bool,
     /// Whether the sender has disconnected.
     gone: Arc<AtomicBool>,
 }
 
 impl Direction {
+    /// Reads frames eagerly, so that a disconnect of the other side is noticed.
+    ///
+    /// # Errors
+    /// What was sent instead of a valid frame.
+    async fn read(
+        &self,
+        mut from: OwnedReadHalf,
+        to: &mpsc::Sender<Frame>,
+        decode: impl Fn(&[u8]) -> Result<Seen, String>,
+    ) -> Result<(), String> {
+        scopeguard::defer! { self.gone.store(true, Ordering::SeqCst); }
+        while let Ok(length) = from.read_i32().await {
+            let valid = usize::try_from(length).ok().filter(|length| *length <= FRAME_MAX);
+            let mut frame = vec![0; valid.ok_or_else(|| format!("a frame of {length} bytes"))?];
+            if from.read_exact(&mut frame).await.is_err() {
+                break;
+            }
+            let seen = decode(&frame)?;
+            if to.send((frame, seen)).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until the line is not isolated. Fails if the sender has disconnected in the meantime.
     async fn open(&self) -> io::Result<()> {
         if !self.state.borrow().isolated {
@@ -197,25 +201,17 @@ impl Direction {
         if self.gone.load(Ordering::SeqCst) { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
-    async fn forward(
-        &self,
-        mut frames: mpsc::UnboundedReceiver<Vec<u8>>,
-        mut to: OwnedWriteHalf,
-    ) -> io::Result<()> {
-        let mut is_first = true;
+    async fn forward(&self, mut frames: mpsc::Receiver<Frame>, mut to: OwnedWriteHalf) -> io::Result<()> {
         while let Some(frame) = frames.recv().await {
-            let seen = if is_first { self.greet(&frame) } else { self.look(&frame) };
-            is_first = false;
+            self.note(&frame.1);
             let mut behind = Vec::new();
-            if let Some(call) = seen.call
+            if let Some(call) = frame.1.call
                 && self.state.send_if_modified(|state| state.holds(call))
             {
                 self.hold(call, &mut frames, &mut to, &mut behind).await?;
             }
-            self.send(&frame, &seen, &mut to).await?;
-            for frame in behind {
-                let seen = self.look(&frame);
-                self.send(&frame, &seen, &mut to).await?;
+            for frame in std::iter::once(frame).chain(behind) {
+                self.send(frame, &mut to).await?;
             }
         }
         // The close is delayed by isolation like everything else.
@@ -226,9 +222,9 @@ impl Direction {
     async fn hold(
         &self,
         call: Call,
-        frames: &mut mpsc::UnboundedReceiver<Vec<u8>>,
+        frames: &mut mpsc::Receiver<Frame>,
         to: &mut OwnedWriteHalf,
-        behind: &mut Vec<Vec<u8>>,
+        behind: &mut Vec<Frame>,
     ) -> io::Result<()> {
         let mut states = self.state.subscribe();
         loop {
@@ -240,26 +236,25 @@ impl Direction {
                     });
                     return if is_lost { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) };
                 }
-                Some(frame) = frames.recv() => {
-                    let seen = self.look(&frame);
-                    if seen.is_ping { self.send(&frame, &seen, to).await? } else { behind.push(frame) }
+                Some(frame) = frames.recv(), if behind.len() < QUEUE_MAX => {
+                    self.note(&frame.1);
+                    if frame.1.is_ping { self.send(frame, to).await? } else { behind.push(frame) }
                 }
             }
         }
     }
 
-    async fn send(&self, frame: &[u8], seen: &Seen, to: &mut OwnedWriteHalf) -> io::Result<()> {
+    async fn send(&self, (frame, seen): Frame, to: &mut OwnedWriteHalf) -> io::Result<()> {
         self.open().await?;
         let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
-        to.write_all(&[&length.to_be_bytes(), frame].concat()).await?;
+        to.write_all(&[&length.to_be_bytes()[..], &frame].concat()).await?;
         match seen.call {
             Some(Call::Event) => self.state.send_modify(|state| {
                 state.events += 1;
                 state.watches = false;
             }),
             Some(Call::CreateAnswer) => self.state.send_modify(|state| state.watches = false),
-            // The znode exists if there is no error code.
-            Some(Call::ExistsAnswer) if number::<4>(frame, 12) == Some([0; 4]) => {
+            Some(Call::ExistsAnswer) if !seen.is_error => {
                 self.state.send_modify(|state| state.watches = true);
             }
             _ => {}
@@ -267,60 +262,14 @@ impl Direction {
         Ok(())
     }
 
-    /// Handles the first message of a connection, which has a different format. The server's gives the
-    /// session.
-    fn greet(&self, frame: &[u8]) -> Seen {
-        if self.from_service
-            && let (Some(id), Some(password)) = (number::<8>(frame, 8), frame.get(20..36))
-        {
-            let session = Some((i64::from_be_bytes(id), password.to_vec()));
-            self.state.send_modify(|state| state.session = session);
-        }
-        Seen::default()
+    /// Keeps what a frame says about the session, even if it is then held.
+    fn note(&self, seen: &Seen) {
+        self.state.send_if_modified(|state| {
+            state.zxid = state.zxid.max(seen.zxid);
+            state.session = seen.session.clone().or(state.session.take());
+            false
+        });
     }
-
-    fn look(&self, frame: &[u8]) -> Seen {
-        let (Some(request), Some(kind)) = (number::<4>(frame, 0), number::<4>(frame, 4)) else {
-            return Seen::default();
-        };
-        let request = i32::from_be_bytes(request);
-        let mut requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
-        if !self.from_service {
-            let kind = i32::from_be_bytes(kind);
-            let call = match kind {
-                1 | 15 => Some(Call::Create),
-                3 => Some(Call::Exists),
-                8 | 12 => Some(Call::Children),
-                _ => None,
-            };
-            requests.extend(call.map(|call| (request, call)));
-            return Seen { call, is_ping: kind == 11 };
-        }
-        if let Some(zxid) = number::<8>(frame, 4).map(u64::from_be_bytes).filter(|zxid| *zxid < u64::MAX / 2)
-        {
-            self.state.send_if_modified(|state| {
-                state.zxid = state.zxid.max(zxid);
-                false
-            });
-        }
-        let call = match request {
-            -1 => Some(Call::Event),
-            request => requests.remove(&request).and_then(|call| match call {
-                Call::Create => Some(Call::CreateAnswer),
-                Call::Exists => Some(Call::ExistsAnswer),
-                Call::Children => Some(Call::ChildrenAnswer),
-                _ => None,
-            }),
-        };
-        Seen { call, is_ping: request == -2 }
-    }
-}
-
-/// The classification of a message.
-#[derive(Debug, Clone, Copy, Default)]
-struct Seen {
-    call: Option<Call>,
-    is_ping: bool,
 }
 
 impl State {
@@ -339,8 +288,4 @@ impl State {
         self.held.push(call);
         true
     }
-}
-
-fn number<const N: usize>(frame: &[u8], at: usize) -> Option<[u8; N]> {
-    frame.get(at..at + N)?.try_into().ok()
 }

@@ -11,9 +11,9 @@
 
 mod burst;
 mod client;
+mod frames;
 mod line;
 mod ready;
-mod responses;
 mod server;
 mod system;
 mod version;
@@ -36,6 +36,7 @@ use crate::{Launch, Place, Product};
 use ready::serve;
 pub(crate) use ready::wait_for_service;
 use server::Server;
+pub(crate) use server::four_letter_word;
 use system::{Ensemble, ReusableNodes};
 
 /// The polling interval.

@@ -7,8 +7,8 @@ use highwater_conformance_suite::scenario::Role;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::ensemble::{ServerView, Znode};
 use highwater_election::zookeeper_client::{Client as Session, Error as Cause};
+use highwater_net::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use super::line::Line;
 
@@ -18,7 +18,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SESSION: Duration = Duration::from_secs(10);
 
 /// The most that is read of a response that ends with its connection.
-const RESPONSE_BYTES_MAX: u64 = 1 << 16;
+const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
 /// A server, as the suite sees it.
 pub(crate) struct Server {
@@ -56,7 +56,7 @@ impl Server {
 
     /// Returns the state that it reports, or `None` if it does not respond.
     pub(crate) async fn view(&self) -> Result<Option<ServerView>, Fault> {
-        match tokio::time::timeout(RESPONSE_TIMEOUT, srvr(&self.address)).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, four_letter_word(&self.address, "srvr")).await {
             Ok(Ok(text)) => view(&self.address, &text),
             Ok(Err(_)) | Err(_) => Ok(None),
         }
@@ -104,13 +104,15 @@ impl Server {
     }
 }
 
-/// Sends `srvr`, the four-letter command that every server since 3.3 supports and allows by default.
-async fn srvr(address: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(b"srvr").await?;
-    let mut text = String::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut text).await?;
-    Ok(text)
+/// Sends a four-letter word, and returns the answer. Every server since 3.3 supports `srvr`, and allows it by default.
+pub(crate) async fn four_letter_word(address: &str, word: &str) -> io::Result<String> {
+    let (mut stream, mut answer) = (TcpStream::connect(address).await?, Vec::new());
+    stream.write_all(word.as_bytes()).await?;
+    match stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut answer).await {
+        // Some releases reset the connection after their answer.
+        Err(error) if answer.is_empty() => Err(error),
+        _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
+    }
 }
 
 fn view(address: &str, text: &str) -> Result<Option<ServerView>, Fault> {

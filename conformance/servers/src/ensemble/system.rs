@@ -272,17 +272,11 @@ impl Sessions for Ensemble {
     }
 
     fn close(&mut self, client: Name) -> Result<(), Fault> {
-        if let Some(client) = self.clients.remove(&client) {
-            self.runtime.block_on(client.close());
-        }
-        Ok(())
+        self.clients.remove(&client).map_or(Ok(()), |client| self.runtime.block_on(client.close()))
     }
 
     fn kill(&mut self, client: Name) -> Result<(), Fault> {
-        if let Some(client) = self.clients.remove(&client) {
-            self.runtime.block_on(client.kill());
-        }
-        Ok(())
+        self.clients.remove(&client).map_or(Ok(()), |client| self.runtime.block_on(client.kill()))
     }
 
     fn expire(&mut self, client: Name) -> Result<(), Fault> {

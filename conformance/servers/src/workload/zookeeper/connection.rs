@@ -8,11 +8,12 @@ use highwater_net::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::ensemble::four_letter_word;
+
 /// Far more than the workload's largest response.
 const FRAME_MAX: usize = 4 << 20;
 
-/// The limits for the answer to a four-letter word.
-const WORD_BYTES_MAX: u64 = 1 << 20;
+/// The limit for the answer to a four-letter word.
 const WORD_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Why a connection is of no more use.
@@ -84,16 +85,9 @@ impl Connection {
 
 /// A server's answer to a four-letter word.
 pub(super) async fn ask_word(address: &str, word: &str) -> Result<String, String> {
-    let ask = async {
-        let (mut stream, mut answer) = (TcpStream::connect(address).await?, Vec::new());
-        stream.write_all(word.as_bytes()).await?;
-        let read = stream.take(WORD_BYTES_MAX).read_to_end(&mut answer).await;
-        // Some releases reset the connection after their answer.
-        if answer.is_empty() { read.map(|_| answer) } else { Ok(answer) }
-    };
-    let answer = timeout(WORD_TIMEOUT, ask).await.map_err(|_| format!("does not answer {word}"))?;
-    let answer = answer.map_err(|error| format!("does not answer {word}: {}", error.kind()))?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    let answer = timeout(WORD_TIMEOUT, four_letter_word(address, word)).await;
+    let answer = answer.map_err(|_| format!("does not answer {word}"))?;
+    answer.map_err(|error| format!("does not answer {word}: {}", error.kind()))
 }
 
 /// What a server says to `srvr`.
