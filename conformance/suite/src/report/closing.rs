@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use highwater_model::trace::words::clean;
 
 use crate::checks::is_data_loss;
-use crate::results::{CaseReport, Report, Verdict, quoted};
+use crate::results::{CaseReport, NOT_PLAYED, Report, Verdict, quoted};
 use crate::scenario::{self, Scenario};
 use crate::selection::Profile;
 use crate::wording::{first_line, names};
@@ -53,8 +53,13 @@ pub(super) fn permitted_losses(report: &Report) -> String {
 
 /// Returns one line for each profile that had a written case played.
 pub(super) fn profiles(report: &Report) -> String {
+    // The target could have played a case that was skipped because the run was cut short.
+    let verdict = |case: &CaseReport| match &case.because {
+        Some(why) if why.starts_with(NOT_PLAYED) => Verdict::Inconclusive,
+        _ => case.verdict,
+    };
     let cases: Vec<(Verdict, Scenario)> = (report.cases.iter().filter(|case| !case.is_explored()))
-        .filter_map(|case| Some((case.verdict, scenario::read(&case.scenario).ok()?)))
+        .filter_map(|case| Some((verdict(case), scenario::read(&case.scenario).ok()?)))
         .collect();
     let played = || cases.iter().filter(|(verdict, _)| was_played(*verdict)).map(|(_, scenario)| scenario);
     // The two quorum profiles overlap. A target is a KRaft quorum if it played a case that Raft libraries
@@ -159,6 +164,9 @@ mod tests {
             profiles(&report(cases.clone())),
             "passed 1 of 2 that Raft libraries can play; skipped 1 more, which need what this target does not offer\n"
         );
+        let mut cut_short = cases.clone();
+        cut_short[2].because = Some(format!("{NOT_PLAYED} KH-01: 10 cases have waited in vain"));
+        assert_eq!(profiles(&report(cut_short)), "passed 1 of 3 that Raft libraries can play\n");
         cases[4].verdict = Verdict::Pass;
         assert!(profiles(&report(cases)).starts_with("passed 2 of 3 that KRaft quorums can play;"));
     }

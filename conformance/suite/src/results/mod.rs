@@ -13,6 +13,9 @@ use highwater_model::trace::Story;
 /// How the reason begins for a case that the run ended before.
 pub(crate) const NOT_STARTED: &str = "not started";
 
+/// How the reason of a skip begins if an earlier case has cut the run short. That case's id follows.
+pub(crate) const NOT_PLAYED: &str = "not played after";
+
 /// The overall result of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

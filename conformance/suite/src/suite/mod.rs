@@ -41,7 +41,7 @@ pub use registry::{Kind, Registry, Target, TargetRequest, not_built};
 
 use crate::checks::is_data_loss;
 use crate::play::{self, Act, Failure, Played, panic_message, play};
-use crate::results::{CaseReport, NOT_STARTED, Report, Verdict, quoted, story};
+use crate::results::{CaseReport, NOT_PLAYED, NOT_STARTED, Report, Verdict, quoted, story};
 use crate::scenario::{ExpectedOutcome, RequirementLevel, Scenario, ScenarioKind, Step};
 use crate::targets::Builder;
 use crate::wording::when;
@@ -236,16 +236,13 @@ impl Shared<'_> {
             if let Some(used) = builder.take_if(|_| case.violates && too_slow >= TOO_SLOW_MAX + number) {
                 let why =
                     "which fails alone, after several cases found the machine too slow; try --threads 1";
-                self.target.knowledge.halt(used.as_ref(), format!("not played after {}, {why}", case.id));
+                self.target.knowledge.halt(used.as_ref(), format!("{NOT_PLAYED} {}, {why}", case.id));
             }
             let has_helped = case.verdict != Verdict::Inconclusive;
             // The run cannot pass any more, and the workload may find a violation that needs no deadline.
             if !has_helped && too_slow >= TOO_SLOW_MAX + number {
                 let why = "which has no verdict alone either, after several cases found the machine too slow";
-                self.target
-                    .knowledge
-                    .no_system
-                    .get_or_init(|| format!("not played after {}, {why}", case.id));
+                self.target.knowledge.no_system.get_or_init(|| format!("{NOT_PLAYED} {}, {why}", case.id));
             }
             self.observer.played(&case, self.done.load(Ordering::Relaxed), self.items.len());
             keep(place, case);
@@ -259,7 +256,7 @@ impl Shared<'_> {
     /// Called after a case that no other can have kept from its system.
     fn give_up_without_system(&self, case: &CaseReport) {
         if self.waits.never_has_system() {
-            let why = format!("not played after {}: no case has had a system to play on", case.id);
+            let why = format!("{NOT_PLAYED} {}: no case has had a system to play on", case.id);
             self.target.knowledge.no_system.get_or_init(|| why);
         }
     }
@@ -300,7 +297,7 @@ impl Shared<'_> {
             && let Some(why) =
                 used.unusable().or_else(|| never_starts(item, &case)).or_else(|| self.waits.too_many())
         {
-            self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
+            self.target.knowledge.halt(used.as_ref(), format!("{NOT_PLAYED} {}: {why}", case.id));
             *builder = None;
         }
         self.violated.fetch_or(case.violates, Ordering::Relaxed);
