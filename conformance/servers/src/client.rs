@@ -25,7 +25,7 @@ use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProd
 
 use crate::compat::AllVersions;
 use crate::records::{self, Draft, Stored};
-use crate::wire::{CONSUMER, EARLIEST, LATEST, NoResponse, Wire, connection_config};
+use crate::wire::{CONSUMER, EARLIEST, LATEST, NoResponse, Wire, check_responses, connection_config};
 
 /// The newest version of Produce that identifies topics by name.
 const PRODUCE_BY_NAME: i16 = 12;
@@ -148,7 +148,9 @@ impl Wire {
                     let draft = Draft { value, time: now(), padding, is_keyed, producer: None };
                     send(&held.insert((node, connection)).1, topic, acks, &draft, left).await
                 };
-                match sent.await {
+                let sent = sent.await;
+                held.iter().try_for_each(|(node, connection)| check_responses(*node, connection))?;
+                match sent {
                     Ok(written) => break offsets.extend(written.map(|base| base + u64::from(padding))),
                     // Nothing was sent, so trying again cannot duplicate the record.
                     Err(error @ (ClientError::Unreachable { .. } | ClientError::Unsent { .. })) => {
@@ -161,7 +163,7 @@ impl Wire {
                 }
             }
         }
-        self.unacknowledged.extend(held.filter(|_| acks == Acks::None).map(|(_, connection)| connection));
+        self.unacknowledged.extend(held.filter(|_| acks == Acks::None));
         Ok(offsets)
     }
 

@@ -132,6 +132,10 @@ impl Cluster {
         self.runtime.block_on(what(&mut self.wire))
     }
 
+    fn checked<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> Result<T, Fault>) -> Result<T, Fault> {
+        self.now(async |wire| wire.checked(what).await).map_err(|fault| self.spoiled(fault))
+    }
+
     /// Passes a fault through, and prevents reuse of the nodes if it shows that the target is broken or has failed.
     fn spoiled(&mut self, fault: Fault) -> Fault {
         self.is_clean &= !matches!(fault, Fault::Broken(_) | Fault::Violated(_));
@@ -184,7 +188,7 @@ impl Cluster {
     ) -> Result<T, Fault> {
         self.check()?;
         self.wire.awake = self.wire.members().into_iter().filter(|node| self.is_awake(*node)).collect();
-        self.now(what).map_err(|fault| self.spoiled(fault))
+        self.checked(what)
     }
 
     /// Queries a node. Returns `None` if it is down or paused.
@@ -198,7 +202,7 @@ impl Cluster {
         if !self.is_awake(node) {
             return Ok(None);
         }
-        self.now(what).map_err(|fault| self.spoiled(fault))
+        self.checked(what)
     }
 }
 
@@ -210,7 +214,10 @@ impl Drop for Cluster {
             Some(_) => {}
             None if self.adapter.is_some() => {}
             // Leave an existing cluster as it was found, as long as it still responds.
-            None => drop(self.sweep(&left)),
+            None => {
+                self.members().into_iter().for_each(|node| self.wire.forget(node));
+                drop(self.sweep(&left));
+            }
         }
     }
 }

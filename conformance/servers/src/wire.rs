@@ -62,6 +62,10 @@ pub(crate) const ANY_REPLICA: i32 = -2;
 pub(crate) const LATEST: i64 = -1;
 pub(crate) const EARLIEST: i64 = -2;
 
+/// The clause that an [invalid response](Connection::invalid_response) violates, and what it expects.
+pub(crate) const VALID_RESPONSES: (&str, &str) =
+    ("clients/protocol/1", "one valid response to each request, in order");
+
 /// The listener of a node that a request is sent to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Listener {
@@ -100,7 +104,18 @@ pub(crate) struct Wire {
     /// Why the last look at a node's partition or replica gave no value.
     pub(crate) errors: BTreeMap<Member, String>,
     /// The connections that carried a Produce with `acks=0`. They stay open, since a broker may drop the requests of a closed one.
-    pub(crate) unacknowledged: Vec<Connection>,
+    pub(crate) unacknowledged: Vec<(Member, Connection)>,
+    /// Whether an invalid response is a violation. Otherwise it counts as none, as from a node that is not ready.
+    is_checking: bool,
+}
+
+/// # Errors
+/// If the node has sent an invalid response on this connection.
+pub(crate) fn check_responses(node: Member, connection: &Connection) -> Result<(), Fault> {
+    let (clause, expected) = VALID_RESPONSES;
+    connection.invalid_response().map_or(Ok(()), |found| {
+        Err(Fault::Violated(format!("{clause}: found that {node} sent {found}; expected {expected}")))
+    })
 }
 
 /// A connection config with this timeout.
@@ -211,6 +226,21 @@ impl Wire {
         }
     }
 
+    /// Runs a step's requests. An invalid response ends them, and overrules their result.
+    pub(crate) async fn checked<T>(
+        &mut self,
+        requests: impl AsyncFnOnce(&mut Self) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        self.is_checking = true;
+        let result = requests(self).await;
+        self.is_checking = false;
+        for (node, NodeConnections { broker, controller, .. }) in &self.nodes {
+            broker.iter().chain(controller).try_for_each(|connection| check_responses(*node, connection))?;
+        }
+        self.unacknowledged.iter().try_for_each(|(node, connection)| check_responses(*node, connection))?;
+        result
+    }
+
     /// Sends a request to a node's broker and returns its response.
     pub(crate) async fn ask<R: ApiRequest + Clone>(
         &mut self,
@@ -254,8 +284,12 @@ impl Wire {
             }
             Err(ClientError::InDoubt { because, .. }) => {
                 connections.timeout = (2 * connections.timeout).min(RESPONSE_TIMEOUT);
-                if self.dialect.is_on_trial(R::API_KEY, timed_out) && self.serves(node).await {
-                    self.dialect.unanswered(R::API_KEY, because);
+                if self.dialect.is_on_trial(R::API_KEY, timed_out) {
+                    // An invalid response may only show that the broker lacks the API, which the case's skip says.
+                    self.connections(node)?.broker = None;
+                    if self.serves(node).await {
+                        self.dialect.unanswered(R::API_KEY, because);
+                    }
                 }
             }
             Err(_) => {}
@@ -269,7 +303,7 @@ impl Wire {
         node: Member,
         listener: Listener,
     ) -> Result<Connection, NoResponse> {
-        let connector = self.connector.clone();
+        let (connector, is_checking) = (self.connector.clone(), self.is_checking);
         let controller =
             (listener == Listener::Controller).then(|| self.controller_address(node)).transpose()?;
         let connections = self.connections(node)?;
@@ -280,6 +314,7 @@ impl Wire {
         if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
+        held.iter().filter(|_| is_checking).try_for_each(|closed| check_responses(node, closed))?;
         let began = Instant::now();
         let opened =
             Connection::open_secured(&place, &connection_config(connections.timeout), &connector).await;

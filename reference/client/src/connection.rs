@@ -13,12 +13,13 @@
 //!   received, not with the declared length.
 
 mod compat;
+mod invalid;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -26,7 +27,7 @@ use highwater_net::TcpStream;
 use highwater_security::sasl::Session;
 use highwater_security::{Connector, OwnedReadHalf, OwnedWriteHalf, Stream, looks_like_tls};
 use highwater_wire::frame::Frame;
-use highwater_wire::header::{correlation_of, decode_response};
+use highwater_wire::header::decode_response;
 use highwater_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_wire::{ApiRequest, EncodeError, ErrorCode, Message, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -38,6 +39,9 @@ use crate::error::ClientError;
 
 /// The maximum number of requests waiting to be written. Further callers wait.
 const QUEUE_MAX: usize = 64;
+
+/// The default of [`ConnectionConfig::frame_bytes_max`].
+const FRAME_BYTES_MAX: usize = 256 << 20;
 
 /// Connection settings.
 #[derive(Debug, Clone)]
@@ -58,7 +62,7 @@ impl Default for ConnectionConfig {
             client_id: Str::from_static("highwater"),
             connect_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
-            frame_bytes_max: 256 << 20,
+            frame_bytes_max: FRAME_BYTES_MAX,
         }
     }
 }
@@ -111,6 +115,7 @@ mod state {
 }
 
 struct Outgoing {
+    api: &'static str,
     frame: Frame,
     correlation: i32,
     state: Arc<AtomicU8>,
@@ -140,12 +145,22 @@ impl fmt::Debug for Outgoing {
     }
 }
 
+/// A request that has been sent and has no response yet.
+#[derive(Debug)]
+struct Waiting {
+    api: &'static str,
+    correlation: i32,
+    reply: oneshot::Sender<Bytes>,
+}
+
 /// State shared by the writer, the reader and callers.
 #[derive(Debug, Default)]
 struct Shared {
     /// Callers waiting for responses, in request order. Empty once `ended` is set.
-    waiting: Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>,
+    waiting: Mutex<VecDeque<Waiting>>,
     why: Mutex<Option<String>>,
+    /// See [`Connection::invalid_response`].
+    invalid: OnceLock<String>,
     ended: AtomicBool,
     /// Whether TLS ended it. In version 1.3, a client hears that its certificate is refused only when it reads.
     is_denied: AtomicBool,
@@ -169,10 +184,10 @@ impl Shared {
         lock(&self.why).clone().unwrap_or_else(|| "the connection ended".to_owned())
     }
 
-    fn expect(&self, correlation: i32, reply: oneshot::Sender<Bytes>) {
+    fn expect(&self, request: Waiting) {
         let mut waiting = lock(&self.waiting);
         if !self.ended.load(Ordering::SeqCst) {
-            waiting.push_back((correlation, reply));
+            waiting.push_back(request);
         }
     }
 }
@@ -420,12 +435,9 @@ impl Line {
     ) -> Result<(), ClientError> {
         let correlation = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = Frame::request(request, version, correlation, Some(self.config.client_id.clone()));
-        let frame = frame.map_err(|error| self.unencodable(R::API_KEY.name(), version, error))?;
-        self.push(
-            R::API_KEY.name(),
-            Outgoing { frame, correlation, state: Arc::clone(state), reply, written },
-        )
-        .await
+        let api = R::API_KEY.name();
+        let frame = frame.map_err(|error| self.unencodable(api, version, error))?;
+        self.push(Outgoing { api, frame, correlation, state: Arc::clone(state), reply, written }).await
     }
 
     fn unencodable(&self, api: &'static str, version: i16, error: EncodeError) -> ClientError {
@@ -433,7 +445,8 @@ impl Line {
         ClientError::Unsent { place: self.place.clone(), api, because }
     }
 
-    async fn push(&self, api: &'static str, outgoing: Outgoing) -> Result<(), ClientError> {
+    async fn push(&self, outgoing: Outgoing) -> Result<(), ClientError> {
+        let api = outgoing.api;
         if self.shared.ended.load(Ordering::SeqCst) || self.queue.send(outgoing).await.is_err() {
             return Err(ClientError::Unsent { place: self.place.clone(), api, because: self.shared.why() });
         }
@@ -469,7 +482,7 @@ impl<R: ApiRequest> PendingResponse<R> {
     pub async fn within(mut self, wait: Duration) -> Result<R::Response, ClientError> {
         match timeout(wait, &mut self.receiver).await {
             Ok(Ok(frame)) => decode_response::<R>(self.version, frame).map_err(|error| {
-                let because = format!("cannot decode the response: it {error}");
+                let because = self.line.shared.undecodable(self.api, self.version, &error);
                 self.line.shared.end(because.clone());
                 self.line.failure(self.api, &self.state, &because)
             }),
@@ -540,7 +553,7 @@ async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf,
             continue;
         }
         if let Some(reply) = request.reply {
-            shared.expect(request.correlation, reply);
+            shared.expect(Waiting { api: request.api, correlation: request.correlation, reply });
         }
         if let Err(error) = write_frame(&mut write, &request.frame.pieces).await {
             return format!("writing: {error}");
@@ -570,7 +583,7 @@ async fn renew(mut session: Session, write: &mut OwnedWriteHalf, shared: &Shared
     let mut request = Some(session.begin().await?);
     while let Some(frame) = request {
         let (reply, response) = oneshot::channel();
-        shared.expect(Session::CORRELATION, reply);
+        shared.expect(Waiting { api: "SASL", correlation: Session::CORRELATION, reply });
         write_frame(write, &[frame.into()]).await?;
         request = session.advance(response.await.map_err(std::io::Error::other)?)?;
     }
@@ -588,7 +601,7 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
                 if looks_like_tls(length.to_be_bytes()) {
                     return "the listener expects TLS; set security.protocol".to_owned();
                 }
-                return format!("a response of {length} bytes, expected at most {frame_bytes_max}");
+                return shared.unreadable(length, frame_bytes_max);
             };
             if buffer.len() - 4 < length {
                 // Grow the buffer in steps as the data arrives.
@@ -596,19 +609,10 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
                 break;
             }
             let frame = buffer.split_to(4 + length).freeze().slice(4..);
-            let Ok(correlation) = correlation_of(&frame) else {
-                return "a response without a header".to_owned();
-            };
-            let next = lock(&shared.waiting).pop_front();
-            match next {
-                Some((expected, reply)) if expected == correlation => {
-                    // The caller may have stopped waiting.
-                    let _ = reply.send(frame);
-                }
-                Some((expected, _)) => {
-                    return format!("a response to request {correlation}, expected one to {expected}");
-                }
-                None => return format!("a response to request {correlation}, which was never sent"),
+            match shared.request_of(&frame) {
+                // The caller may have stopped waiting.
+                Ok(request) => _ = request.reply.send(frame),
+                Err(found) => return found,
             }
         }
         if buffer.capacity() - buffer.len() < 4 << 10 {

@@ -25,15 +25,12 @@ impl Connection {
         let frame = frame.map_err(|error| line.unencodable(api, 0, error))?;
         let (reply, receiver) = oneshot::channel();
         let state = Arc::new(AtomicU8::new(state::QUEUED));
-        line.push(
-            api,
-            Outgoing { frame, correlation, state: state.clone(), reply: Some(reply), written: None },
-        )
-        .await?;
+        let reply = Some(reply);
+        line.push(Outgoing { api, frame, correlation, state: state.clone(), reply, written: None }).await?;
         let because = match timeout(line.config.request_timeout, receiver).await {
             Ok(Ok(frame)) => match extension::decode_response::<R>(0, frame) {
                 Ok(response) => return Ok(response),
-                Err(error) => format!("cannot decode the response: it {error}"),
+                Err(error) => line.shared.undecodable(api, 0, &error),
             },
             Ok(Err(_)) => line.shared.why(),
             Err(_) => format!("no response within {} ms", line.config.request_timeout.as_millis()),

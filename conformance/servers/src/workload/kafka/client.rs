@@ -11,6 +11,7 @@ use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::{Node, Outcome};
 use highwater_wire::{ApiRequest, ErrorCode};
 
+use super::responses::{Checked, Partitions};
 use super::{Shared, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::Pending;
@@ -150,11 +151,18 @@ pub(super) fn record_read<T>(
 }
 
 /// A request that is on its way.
-pub(super) struct InFlight<R>(PendingResponse<AllVersions<R>>);
+pub(super) struct InFlight<R> {
+    response: PendingResponse<AllVersions<R>>,
+    on: Arc<Checked>,
+    /// Those that the response must name.
+    partitions: Option<Partitions>,
+}
 
-impl<R: ApiRequest> InFlight<R> {
+impl<R: ApiRequest<Response: 'static>> InFlight<R> {
     pub(super) async fn response(self, wait: Duration) -> Result<R::Response, Failure> {
-        Ok(self.0.within(wait).await?.0)
+        let response = self.response.within(wait).await.inspect_err(|_| self.on.check())?.0;
+        self.partitions.map_or(Ok(()), |asked| self.on.check_partitions(R::API_KEY, asked, &response))?;
+        Ok(response)
     }
 }
 
@@ -171,7 +179,7 @@ pub(super) struct Client {
     pub(super) is_script: bool,
     /// Whether it connects to the controller ports of nodes that are brokers too.
     is_peer: bool,
-    connections: BTreeMap<Node, Connection>,
+    connections: BTreeMap<Node, Arc<Checked>>,
     /// How many values it has made.
     values: u64,
 }
@@ -262,13 +270,22 @@ impl Client {
         self.shared.context.statuses.leave_out(format!("{what} ({failure})"));
     }
 
+    /// Whether it connects to the node's controller port.
+    fn is_at_controller(&self, node: Node) -> bool {
+        self.is_peer || self.shared.context.is_only_controller(node)
+    }
+
     pub(super) async fn connect(&mut self, node: Node) -> Result<Connection, Failure> {
-        if let Some(open) = self.connections.get(&node).filter(|connection| !connection.is_closed()) {
-            return Ok(open.clone());
+        Ok(self.checked(node).await?.connection.clone())
+    }
+
+    async fn checked(&mut self, node: Node) -> Result<Arc<Checked>, Failure> {
+        if let Some(open) = self.connections.get(&node).filter(|it| !it.connection.is_closed()) {
+            return Ok(Arc::clone(open));
         }
+        self.disconnect(node);
         let context = &self.shared.context;
-        let is_controller = self.is_peer || context.is_only_controller(node);
-        let addresses = if is_controller { &context.controllers } else { &context.addresses };
+        let addresses = if self.is_at_controller(node) { &context.controllers } else { &context.addresses };
         let address = addresses.get(&node).ok_or_else(|| Failure::Unsent("no such node".to_owned()))?;
         let client_id = self.name.as_str().into();
         let config = ConnectionConfig {
@@ -278,13 +295,14 @@ impl Client {
             frame_bytes_max: RESPONSE_BYTES_MAX,
         };
         let connection = Connection::open_secured(address, &config, &self.shared.context.connector).await?;
-        self.connections.insert(node, connection.clone());
-        Ok(connection)
+        let checked = Arc::new(Checked::new(connection, node, self));
+        self.connections.insert(node, Arc::clone(&checked));
+        Ok(checked)
     }
 
     /// Closes a connection. Responses that are on their way are lost.
     pub(super) fn disconnect(&mut self, node: Node) {
-        self.connections.remove(&node).inspect(|connection| connection.close());
+        self.connections.remove(&node).inspect(|it| it.connection.close());
     }
 
     /// The newest version up to `highest` that a node supports.
@@ -293,19 +311,21 @@ impl Client {
     }
 
     /// Sends a request without waiting for its response.
-    pub(super) async fn send<R: ApiRequest>(
+    pub(super) async fn send<R: ApiRequest + 'static>(
         &mut self,
         node: Node,
         request: R,
         highest: i16,
     ) -> Result<InFlight<R>, Failure> {
-        let connection = self.connect(node).await?;
-        Ok(InFlight(
-            connection.submit(&AllVersions(request), connection.version::<AllVersions<R>>(highest)?).await?,
-        ))
+        let on = self.checked(node).await?;
+        // Scripts also send requests that are refused as a whole, and compare the responses themselves.
+        let partitions = if self.is_script { None } else { Partitions::of(&request) };
+        let version = on.connection.version::<AllVersions<R>>(highest)?;
+        let response = on.connection.submit(&AllVersions(request), version).await?;
+        Ok(InFlight { response, on, partitions })
     }
 
-    pub(super) async fn ask<R: ApiRequest<Response: 'static>>(
+    pub(super) async fn ask<R: ApiRequest<Response: 'static> + 'static>(
         &mut self,
         node: Node,
         request: R,
@@ -313,8 +333,10 @@ impl Client {
         wait: Duration,
     ) -> Result<R::Response, Failure> {
         let response = self.send(node, request, highest).await?.response(wait).await?;
-        errors::error_in(&response)
-            .inspect(|code| errors::judge(&self.shared, node, R::API_KEY, *code, !self.is_script));
+        if !self.is_at_controller(node) {
+            let judge = |code| errors::judge(&self.shared, node, R::API_KEY, code, !self.is_script);
+            errors::errors_in(&response).into_iter().for_each(judge);
+        }
         Ok(response)
     }
 }

@@ -1,4 +1,5 @@
-//! Holds current brokers to the errors that Kafka gives, in the responses to all clients and scripts.
+//! Holds all brokers to the errors that Kafka's consumer handles, and current ones to those that Kafka gives, in the responses to all
+//! clients and scripts.
 //!
 //! The history's check can forbid less, since a history may come from an old release, or from a client that reports its own errors.
 
@@ -15,6 +16,10 @@ use crate::workload::recorder::lock;
 use crate::workload::{FATAL_SECONDS, Requirement};
 
 const RETRIABLE: Requirement = ("clients/errors/1", "an error that Kafka's clients retry for this request");
+const HANDLED: Requirement = (
+    "clients/errors/2",
+    "an error that Kafka's Java consumer handles for this request. It throws at this one",
+);
 
 /// A coordinator translates the errors of its log, and of a verification.
 const NEVER_FROM_COORDINATORS: &[ErrorCode] = &[
@@ -32,6 +37,17 @@ const NEVER_FROM_LEADERS: &[ErrorCode] = &[
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
 ];
 
+/// A consumer that gets one of these for a partition looks for its leader again.
+const OF_REPLICAS: &[ErrorCode] = &[
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    ErrorCode::REPLICA_NOT_AVAILABLE,
+    ErrorCode::KAFKA_STORAGE_ERROR,
+    ErrorCode::FENCED_LEADER_EPOCH,
+    ErrorCode::UNKNOWN_LEADER_EPOCH,
+    ErrorCode::OFFSET_NOT_AVAILABLE,
+    ErrorCode::INCONSISTENT_TOPIC_ID,
+];
+
 /// What the concurrent clients may cause, besides the errors that are retriable or refusals.
 const CAUSED: &[ErrorCode] = &[
     ErrorCode::GROUP_ID_NOT_FOUND,
@@ -39,6 +55,25 @@ const CAUSED: &[ErrorCode] = &[
     ErrorCode::INVALID_TRANSACTION_TIMEOUT,
     ErrorCode::INVALID_TIMESTAMP,
 ];
+
+/// Whether Kafka's Java consumer throws at a retriable error. For these APIs it lists the errors that it retries, in `FetchCollector`,
+/// `AbstractCoordinator`, `ConsumerCoordinator`, `CommitRequestManager` and `AbstractHeartbeatRequestManager`.
+fn is_unhandled(api: ApiKey, code: ErrorCode) -> bool {
+    use ErrorCode as E;
+    let moves = matches!(code, E::NOT_COORDINATOR | E::COORDINATOR_NOT_AVAILABLE);
+    let (loads, is_unknown) = (
+        code == E::COORDINATOR_LOAD_IN_PROGRESS,
+        matches!(code, E::UNKNOWN_TOPIC_OR_PARTITION | E::UNKNOWN_TOPIC_ID),
+    );
+    let is_handled = match api {
+        ApiKey::Fetch => is_unknown || OF_REPLICAS.contains(&code),
+        ApiKey::SyncGroup => moves,
+        ApiKey::JoinGroup | ApiKey::ConsumerGroupHeartbeat => moves || loads,
+        ApiKey::OffsetCommit => moves || loads || is_unknown || code == E::REQUEST_TIMED_OUT,
+        _ => true,
+    };
+    code.is_retriable() && !is_handled
+}
 
 /// The seconds in which each API has given each unexpected error.
 #[derive(Debug, Default)]
@@ -49,13 +84,27 @@ enum Verdict {
     Fine,
     Warning,
     Untranslated,
+    Unhandled,
     Persistent,
+}
+
+/// What is known of a request and of its broker.
+#[derive(Clone, Copy)]
+struct Known {
+    /// Whether the request surely was.
+    is_valid: bool,
+    /// Whether the broker has the APIs of Kafka 4.1, and only the suite uses it.
+    is_current: bool,
 }
 
 impl Unexpected {
     /// Each violation is returned once.
-    fn judge(&mut self, api: ApiKey, code: ErrorCode, is_valid: bool, second: u64) -> Verdict {
-        let never = if api == ApiKey::Produce { NEVER_FROM_LEADERS } else { NEVER_FROM_COORDINATORS };
+    fn judge(&mut self, api: ApiKey, code: ErrorCode, known: Known, second: u64) -> Verdict {
+        let never = match api {
+            ApiKey::Produce => NEVER_FROM_LEADERS,
+            ApiKey::Fetch => &[],
+            _ => NEVER_FROM_COORDINATORS,
+        };
         // Their members also break the protocol.
         let is_of_members = matches!(
             api,
@@ -70,33 +119,45 @@ impl Unexpected {
             || failure.is_definite()
             || failure.is_unsupported()
             || CAUSED.contains(&code);
-        let is_fatal = if is_of_members { code == ErrorCode::UNKNOWN_SERVER_ERROR } else { !is_explained };
-        if !(never.contains(&code) || is_valid && is_fatal) {
+        let is_unknown = code == ErrorCode::UNKNOWN_SERVER_ERROR;
+        // Kafka reads without a lock, so it may find a log corrupt while that is truncated.
+        let is_corrupt = api == ApiKey::Fetch && code == ErrorCode::CORRUPT_MESSAGE;
+        let is_fatal = if is_of_members { is_unknown } else { !is_explained || is_corrupt };
+        let first = if known.is_current && never.contains(&code) {
+            Verdict::Untranslated
+        } else if is_unhandled(api, code) && !is_corrupt {
+            Verdict::Unhandled
+        } else if known.is_current && known.is_valid && is_fatal {
+            Verdict::Warning
+        } else {
             return Verdict::Fine;
-        }
+        };
+        // A consumer only logs that error of a Fetch.
+        let may_persist = is_of_members || api == ApiKey::Fetch && is_unknown;
         let seconds = self.0.entry((format!("{api:?}"), code.0)).or_default();
         match (seconds.insert(second), seconds.len()) {
-            (true, 1) if never.contains(&code) => Verdict::Untranslated,
-            (true, 1) => Verdict::Warning,
-            (true, FATAL_SECONDS) if is_fatal && !is_of_members => Verdict::Persistent,
+            (true, 1) => first,
+            (true, FATAL_SECONDS) if first == Verdict::Warning && !may_persist => Verdict::Persistent,
             _ => Verdict::Fine,
         }
     }
 }
 
-/// Judges the response of a leader or a coordinator. `is_valid` is whether the request surely was.
+/// Judges the response of a broker. `is_valid` is whether the request surely was.
 pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, is_valid: bool) {
     let context = &shared.context;
-    if !code.is_error() || !shared.support().is_current || context.is_shared {
+    if !code.is_error() {
         return;
     }
+    let known = Known { is_valid, is_current: shared.support().is_current && !context.is_shared };
     let second = context.recorder.now() / 1_000_000;
-    let verdict = lock(&shared.unexpected).judge(api, code, is_valid, second);
+    let verdict = lock(&shared.unexpected).judge(api, code, known, second);
     let found = || format!("n{node} responded to {api:?} with {}", Failure::Code(code));
     match verdict {
         Verdict::Fine => {}
         Verdict::Warning => context.statuses.note(format!("warning: {}", found())),
         Verdict::Untranslated => context.statuses.violate(RETRIABLE, found()),
+        Verdict::Unhandled => context.statuses.violate(HANDLED, found()),
         Verdict::Persistent => {
             let found = format!("{}. This API gave that error in {FATAL_SECONDS} different seconds", found());
             context.statuses.violate(RETRIABLE, found);
@@ -104,10 +165,16 @@ pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, i
     }
 }
 
-/// The first error in a response, if it is to a write or to a coordinator.
-pub(super) fn error_in(response: &dyn Any) -> Option<ErrorCode> {
+/// The error of each partition in a response to Fetch, or the first error in one to a write or from a coordinator.
+pub(super) fn errors_in(response: &dyn Any) -> Vec<ErrorCode> {
     fn of<R: Request<Response: Clone>>(response: &dyn Any) -> Option<ErrorCode> {
         Some(R::part(response.downcast_ref::<R::Response>()?.clone())?.0)
+    }
+    if let Some(fetched) = response.downcast_ref::<m::FetchResponse>() {
+        // After an error of the whole response, a consumer opens another session and ignores the partitions.
+        let topics = fetched.responses.iter().filter(|_| fetched.error_code == 0);
+        let codes = topics.flat_map(|topic| &topic.partitions).map(|it| ErrorCode(it.error_code));
+        return codes.filter(|code| code.is_error()).collect();
     }
     let all = [
         of::<m::ProduceRequest>,
@@ -126,17 +193,17 @@ pub(super) fn error_in(response: &dyn Any) -> Option<ErrorCode> {
         of::<m::TxnOffsetCommitRequest>,
         of::<m::EndTxnRequest>,
     ];
-    all.into_iter().find_map(|read| read(response))
+    Vec::from_iter(all.into_iter().find_map(|read| read(response)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Fine, Persistent, Untranslated, Warning};
+    use super::Verdict::{Fine, Persistent, Unhandled, Untranslated, Warning};
     use super::*;
 
     fn verdicts<const N: usize>(api: ApiKey, code: ErrorCode, is_valid: bool, at: [u64; N]) -> [Verdict; N] {
         let mut unexpected = Unexpected::default();
-        at.map(|second| unexpected.judge(api, code, is_valid, second))
+        at.map(|second| unexpected.judge(api, code, Known { is_valid, is_current: true }, second))
     }
 
     #[test]
@@ -145,6 +212,31 @@ mod tests {
         assert_eq!(verdicts(ApiKey::TxnOffsetCommit, code, false, [1, 2]), [Untranslated, Fine]);
         assert_eq!(verdicts(ApiKey::Produce, ErrorCode::NOT_COORDINATOR, true, [1]), [Untranslated]);
         assert_eq!(verdicts(ApiKey::Produce, ErrorCode::NOT_ENOUGH_REPLICAS, true, [1]), [Fine]);
+    }
+
+    #[test]
+    fn error_at_which_a_consumer_throws_counts_on_any_broker() {
+        let known = Known { is_valid: false, is_current: false };
+        let on_old_broker = |api, code| Unexpected::default().judge(api, code, known, 1);
+        for (code, fatal, retried) in [
+            (ErrorCode::LEADER_NOT_AVAILABLE, ApiKey::Fetch, ApiKey::Produce),
+            (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ApiKey::SyncGroup, ApiKey::JoinGroup),
+            (ErrorCode::REQUEST_TIMED_OUT, ApiKey::JoinGroup, ApiKey::OffsetCommit),
+            (ErrorCode::REQUEST_TIMED_OUT, ApiKey::ConsumerGroupHeartbeat, ApiKey::Heartbeat),
+            (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::OffsetCommit, ApiKey::Fetch),
+        ] {
+            assert_eq!([fatal, retried].map(|api| on_old_broker(api, code)), [Unhandled, Fine], "{code}");
+        }
+    }
+
+    #[test]
+    fn fetch_fails_only_if_a_log_stays_corrupt() {
+        let last = |code| verdicts(ApiKey::Fetch, code, true, [1, 2, 3, 4, 5]);
+        assert_eq!(last(ErrorCode::CORRUPT_MESSAGE), [Warning, Fine, Fine, Fine, Persistent]);
+        assert_eq!(last(ErrorCode::UNKNOWN_SERVER_ERROR), [Warning, Fine, Fine, Fine, Fine]);
+        for code in [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::OFFSET_OUT_OF_RANGE] {
+            assert_eq!(last(code), [Fine, Fine, Fine, Fine, Fine]);
+        }
     }
 
     #[test]

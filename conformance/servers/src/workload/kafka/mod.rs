@@ -33,6 +33,7 @@ mod read_committed;
 mod readers;
 mod reassignments;
 mod reconfiguration;
+mod responses;
 mod retention;
 mod scripts;
 mod sessions;
@@ -133,6 +134,7 @@ struct Shared {
     support: OnceLock<Support>,
     aged: OnceLock<last_settings::Aged>,
     unexpected: Mutex<errors::Unexpected>,
+    invalid: Mutex<responses::Reported>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
     /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
@@ -385,6 +387,7 @@ impl Workload for Kafka {
             support: OnceLock::new(),
             aged: OnceLock::new(),
             unexpected: Mutex::default(),
+            invalid: Mutex::default(),
             faults: Notify::new(),
             creations: Semaphore::new(CREATIONS_MAX),
         };

@@ -110,7 +110,7 @@ impl TxnProducer {
     }
 
     /// Sends a request until the node is not busy. `read` returns a response's error code, and fills the operation in.
-    async fn ask<R: ApiRequest<Response: 'static> + Clone>(
+    async fn ask<R: ApiRequest<Response: 'static> + Clone + 'static>(
         &self,
         client: &mut Client,
         node: Node,
@@ -144,7 +144,7 @@ impl TxnProducer {
         }
     }
 
-    async fn ask_coordinator<R: ApiRequest<Response: 'static> + Clone>(
+    async fn ask_coordinator<R: ApiRequest<Response: 'static> + Clone + 'static>(
         &mut self,
         client: &mut Client,
         request: (R, i16),

@@ -647,7 +647,7 @@ impl Brokers<'_> {
         }
     }
 
-    async fn ask<R: ApiRequest<Response: 'static>>(
+    async fn ask<R: ApiRequest<Response: 'static> + 'static>(
         &mut self,
         step: &str,
         request: R,
@@ -658,7 +658,7 @@ impl Brokers<'_> {
         compare::<R>(step, code(&response), expected).map(|()| response)
     }
 
-    async fn send<R: ApiRequest<Response: 'static>>(&mut self, request: R) -> Step<R::Response> {
+    async fn send<R: ApiRequest<Response: 'static> + 'static>(&mut self, request: R) -> Step<R::Response> {
         if self.heard.elapsed() > HEARTBEAT {
             self.keep_alive().await?;
         }
@@ -666,7 +666,7 @@ impl Brokers<'_> {
     }
 
     /// Requests about topics go to the broker's port.
-    async fn call<R: ApiRequest<Response: 'static>>(&mut self, request: R) -> Step<R::Response> {
+    async fn call<R: ApiRequest<Response: 'static> + 'static>(&mut self, request: R) -> Step<R::Response> {
         self.asked = R::API_KEY;
         let is_admin = matches!(
             R::API_KEY,

@@ -66,7 +66,7 @@ impl fmt::Display for Reply {
     }
 }
 
-pub(super) trait QuorumRequest: ApiRequest<Response: 'static> + Clone {
+pub(super) trait QuorumRequest: ApiRequest<Response: 'static> + Clone + 'static {
     fn reply(response: Self::Response) -> Reply;
 }
 

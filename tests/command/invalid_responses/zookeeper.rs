@@ -1,10 +1,11 @@
 //! Cases on a ZooKeeper server whose responses a proxy damages.
 
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread::spawn;
 
+use super::{number, read_frame, write_frame};
 use crate::coordination::Server;
 use crate::support::{contains, ends, scratch, utf8};
 
@@ -17,21 +18,6 @@ const HEADER: usize = 16;
 
 /// Given a request's type and its response, returns the response to send instead, if any.
 type Damage = fn(i32, Vec<u8>) -> Option<Vec<u8>>;
-
-fn number(bytes: &[u8]) -> i32 {
-    i32::from_be_bytes(bytes[..4].try_into().expect("four bytes"))
-}
-
-fn read_frame(from: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut length = [0; 4];
-    from.read_exact(&mut length)?;
-    let mut frame = vec![0; number(&length) as usize];
-    from.read_exact(&mut frame).map(|()| frame)
-}
-
-fn write_frame(to: &mut TcpStream, frame: &[u8]) -> io::Result<()> {
-    to.write_all(&[&(frame.len() as i32).to_be_bytes(), frame].concat())
-}
 
 /// The case sets no watch, so each request has one response.
 fn forward(mut client: TcpStream, server: &str, damage: Damage) -> io::Result<()> {
