@@ -23,7 +23,7 @@
 //! | standby | [`begin_load`](Groups::begin_load) | loading | |
 //! | standby | [`submit`](Groups::submit) | unchanged | responds with NotCoordinator |
 //! | standby, loading | [`load_record`](Groups::load_record) | unchanged | applies the log's records |
-//! | loading | [`submit`](Groups::submit) | unchanged | responds with CoordinatorLoadInProgress, but heartbeats succeed |
+//! | loading | [`submit`](Groups::submit) | unchanged | responds with CoordinatorLoadInProgress, but heartbeats succeed, and a sync gets RebalanceInProgress |
 //! | standby, loading | [`lead`](Groups::lead) | leading | restarts every member's session |
 //! | any | [`unlead`](Groups::unlead) | standby | fails pending requests with NotCoordinator and drops all state |
 //!

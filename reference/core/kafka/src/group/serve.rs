@@ -26,6 +26,8 @@ impl Groups {
             (Role::Loading, Request::Classic(GroupRequest::Heartbeat(_))) => {
                 return self.context.reply(token, GroupResponse::Heartbeat(None));
             }
+            // Kafka's Java consumer throws if SyncGroup says that the coordinator is loading.
+            (Role::Loading, Request::Classic(GroupRequest::Sync(_))) => Some(GroupError::RebalanceInProgress),
             (Role::Loading, _) => Some(GroupError::CoordinatorLoadInProgress),
             (Role::Standby, _) => Some(GroupError::NotCoordinator),
         };
