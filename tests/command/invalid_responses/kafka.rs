@@ -8,8 +8,8 @@ use std::thread::spawn;
 
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::messages::{FetchRequest, ListOffsetsRequest, ListOffsetsResponse};
-use highwater_wire::{ApiKey, ErrorCode};
+use highwater_wire::messages::{FetchRequest, ListOffsetsRequest, SyncGroupRequest};
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode};
 
 use super::{number, read_frame, write_frame};
 use crate::support::{command, contains, scratch, text};
@@ -23,6 +23,8 @@ enum Damage {
     WithoutPartitions,
     /// Only for Fetch.
     WithoutLeader,
+    /// Only for SyncGroup.
+    Loading,
 }
 
 /// Each damages those responses to an API that have these numbers, counted from 0.
@@ -34,22 +36,25 @@ impl Damage {
             Self::WithoutBody => vec![response[..4].to_vec()],
             Self::Twice => vec![response; 2],
             Self::WithoutPartitions => {
-                let empty = ListOffsetsResponse::default();
-                let frame = Frame::response::<ListOffsetsRequest>(&empty, version, number(&response));
-                vec![frame.expect("a frame").to_bytes()[4..].to_vec()]
+                changed::<ListOffsetsRequest>(version, response, |it| it.topics.clear())
             }
-            Self::WithoutLeader => {
-                let id = number(&response);
-                let mut fetched =
-                    decode_response::<FetchRequest>(version, response.into()).expect("a response");
-                for partition in fetched.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            Self::WithoutLeader => changed::<FetchRequest>(version, response, |it| {
+                for partition in it.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
                     (partition.error_code, partition.records) = (ErrorCode::LEADER_NOT_AVAILABLE.0, None);
                 }
-                let frame = Frame::response::<FetchRequest>(&fetched, version, id);
-                vec![frame.expect("a frame").to_bytes()[4..].to_vec()]
-            }
+            }),
+            Self::Loading => changed::<SyncGroupRequest>(version, response, |it| {
+                it.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS.0;
+            }),
         }
     }
+}
+
+fn changed<R: ApiRequest>(version: i16, frame: Vec<u8>, change: fn(&mut R::Response)) -> Vec<Vec<u8>> {
+    let correlation = number(&frame);
+    let mut response = decode_response::<R>(version, frame.into()).expect("a response");
+    change(&mut response);
+    vec![Frame::response::<R>(&response, version, correlation).expect("a frame").to_bytes()[4..].to_vec()]
 }
 
 /// `keys` has the API of each response so far, on any connection.
@@ -133,6 +138,12 @@ fn workload_reports_responses_that_a_retry_would_hide() {
         &printed,
         &["clients/protocol/2", "a response to ListOffsets about no partition, for a request"],
     );
+}
+
+#[test]
+fn error_that_kafka_gives_too_is_a_warning() {
+    let printed = run(0, "workload --workload-time 2s", &[(ApiKey::SyncGroup, 0..3, Damage::Loading)]);
+    contains(&printed, &["warning", "SyncGroup with COORDINATOR_LOAD_IN_PROGRESS", "KAFKA-21468"]);
 }
 
 #[test]

@@ -21,6 +21,9 @@ const HANDLED: Requirement = (
     "an error that Kafka's Java consumer handles for this request. It throws at this one",
 );
 
+/// Kafka 4.0 to 4.4.0 give this, so it is only a warning.
+const AS_IN_KAFKA: (ApiKey, ErrorCode) = (ApiKey::SyncGroup, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+
 /// A coordinator translates the errors of its log, and of a verification.
 const NEVER_FROM_COORDINATORS: &[ErrorCode] = &[
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -157,6 +160,11 @@ pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, i
         Verdict::Fine => {}
         Verdict::Warning => context.statuses.note(format!("warning: {}", found())),
         Verdict::Untranslated => context.statuses.violate(RETRIABLE, found()),
+        Verdict::Unhandled if (api, code) == AS_IN_KAFKA => {
+            context
+                .statuses
+                .warn(HANDLED.0, format!("{}, at which a Java consumer throws (KAFKA-21468)", found()));
+        }
         Verdict::Unhandled => context.statuses.violate(HANDLED, found()),
         Verdict::Persistent => {
             let found = format!("{}. This API gave that error in {FATAL_SECONDS} different seconds", found());
