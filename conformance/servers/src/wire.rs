@@ -114,7 +114,7 @@ pub(crate) struct Wire {
 pub(crate) fn check_responses(node: Member, connection: &Connection) -> Result<(), Fault> {
     let (clause, expected) = VALID_RESPONSES;
     connection.invalid_response().map_or(Ok(()), |found| {
-        Err(Fault::Violated(format!("{clause}: found that {node} sent {found}; expected {expected}")))
+        Err(Fault::Violated(format!("{clause}: found {node} sent {found}; expected {expected}")))
     })
 }
 

@@ -97,7 +97,7 @@ impl Line {
     pub(crate) fn check(&self) -> Result<(), Fault> {
         let Some(found) = self.state.borrow().invalid.clone() else { return Ok(()) };
         Err(Fault::Violated(format!(
-            "coordination/order/2: found that {found}; expected a response to each request, in order"
+            "coordination/order/2: found {found}; expected a response to each request, in order"
         )))
     }
 }
