@@ -70,19 +70,28 @@ pub(super) fn plan(
             return Err(Failure::usage(format!("{flag}: no search is selected; add `search` to the cases")));
         }
     }
-    for (flag, is_given) in [
-        ("--workload-time", arguments.workload_time.is_some()),
+    let for_own_servers = [
         ("--nodes", arguments.nodes.is_some()),
-        ("--dedicated-controllers", arguments.dedicated_controllers),
         ("--sequence", !arguments.sequence.is_empty()),
         ("--except-sequence", !arguments.except_sequence.is_empty()),
+    ];
+    for (flag, is_given) in for_own_servers.into_iter().chain([
+        ("--workload-time", arguments.workload_time.is_some()),
+        ("--dedicated-controllers", arguments.dedicated_controllers),
         ("--histories", arguments.histories.is_some()),
-    ] {
+    ]) {
         if is_given && !parts.iter().any(Part::is_workload) {
             return Err(Failure::usage(format!(
                 "{flag}: no workload is selected; add `workload` to the cases"
             )));
         }
+    }
+    if let Some((flag, _)) =
+        for_own_servers.iter().find(|(_, is_given)| *is_given && !target.starts_servers())
+    {
+        return Err(Failure::usage(format!(
+            "{flag}: the suite does not start servers for this target; remove the flag"
+        )));
     }
     if arguments.dedicated_controllers {
         let checked = match parts.iter().any(|part| part.is_workload() && part.about == ScenarioKind::Cluster)

@@ -239,6 +239,10 @@ fn flags_of_the_workload_need_it_and_a_target_that_has_one() {
         "conformance --target model KH --workload-time 1m",
         &["--workload-time: no workload is selected"],
     );
+    for (flag, value) in [("--nodes", "3"), ("--sequence", "outage"), ("--except-sequence", "outage")] {
+        let line = format!("conformance --target kafka:127.0.0.1:1 workload {flag} {value}");
+        prints(2, &line, &[&format!("{flag}: the suite does not start servers")]);
+    }
     prints(
         3,
         "conformance --target model workload",

@@ -145,11 +145,3 @@ fn error_that_kafka_gives_too_is_a_warning() {
     let printed = run(0, "workload --workload-time 2s", &[(ApiKey::SyncGroup, 0..3, Damage::Loading)]);
     contains(&printed, &["warning", "SyncGroup with COORDINATOR_LOAD_IN_PROGRESS", "KAFKA-21468"]);
 }
-
-#[test]
-fn running_cluster_takes_no_flags_about_faults() {
-    for flag in ["--sequence", "--except-sequence"] {
-        let printed = run(3, &format!("workload {flag} outage"), &[]);
-        contains(&printed, &[&format!("{flag}: the suite does not start these servers")]);
-    }
-}

@@ -80,17 +80,9 @@ pub(super) fn run<W: Workload>(
         Clusters::Simulated(_) => ("reference", SIMULATED_ROUND * W::SIMULATED_CLUSTERS, request.at_once),
         _ => (W::Op::NAME, SHARED_TIME, 1),
     };
-    let for_own_servers = [
-        ("--dedicated-controllers", request.options.dedicated_controllers),
-        ("--sequence", !request.options.sequences.is_empty()),
-        ("--except-sequence", !request.options.except_sequences.is_empty()),
-    ];
-    if matches!(clusters, Clusters::Brokers(..) | Clusters::Servers(_))
-        && let Some((flag, _)) = for_own_servers.iter().find(|(_, is_given)| *is_given)
-    {
-        return Err(Fault::Broken(format!(
-            "{flag}: the suite does not start these servers; remove the flag"
-        )));
+    if request.options.dedicated_controllers && matches!(clusters, Clusters::Brokers(..)) {
+        let why = "--dedicated-controllers: the suite does not start these servers; remove the flag";
+        return Err(Fault::Broken(why.to_owned()));
     }
     let time = request.options.time.unwrap_or(time);
     let is_simulated = matches!(clusters, Clusters::Simulated(_));

@@ -183,6 +183,12 @@ impl Target {
         Self { workload: Some(run), ..self }
     }
 
+    /// Whether the suite starts its servers, so that a workload can choose their number and inject faults.
+    #[doc(hidden)]
+    pub fn starts_servers(&self) -> bool {
+        self.starts_processes || self.workload.is_some()
+    }
+
     /// Uses this function in place of [`Builder::check_dedicated_controllers`].
     #[doc(hidden)]
     pub fn with_controller_check(self, check: CheckControllers) -> Self {
