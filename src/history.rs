@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use highwater_conformance_history::History;
+use highwater_conformance_suite::report::first_line;
 use highwater_conformance_suite::results::quoted;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{html, svg};
@@ -48,10 +49,13 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
             first.expected,
             first.clause
         );
+        if first.violation.is_some() {
+            text.push_str("the file states this violation; its operations do not show it\n");
+        }
         others
             .iter()
             .take(OTHERS_MAX)
-            .for_each(|other| _ = writeln!(text, "also {}: {}", other.clause, other.found));
+            .for_each(|other| _ = writeln!(text, "also {}: {}", other.clause, first_line(&other.found)));
         if others.len() > OTHERS_MAX {
             let _ = writeln!(text, "and {} more, which --json lists", others.len() - OTHERS_MAX);
         }
@@ -68,7 +72,9 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
 
     let sinks = [&cut, &picture, &page];
     if let Some(anomaly) = findings.anomalies.first() {
-        let story = history.story(anomaly, &name, &format!("highwater history {}", quoted(&name)));
+        let mut brief = anomaly.clone();
+        brief.found = first_line(&anomaly.found).to_owned();
+        let story = history.story(&brief, &name, &format!("highwater history {}", quoted(&name)));
         let mut lines = Vec::new();
         history.cut(anomaly).write(&mut lines).map_err(|error| Failure::usage(format!("--cut: {error}")))?;
         let contents = [

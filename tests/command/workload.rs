@@ -79,6 +79,7 @@ fn crash_at_the_first_start_is_a_violation() {
     );
     let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
     contains(&history, &["seed 1, 1 nodes", "log.roll.ms="]);
+    contains(&text(&fed(&mut command(&["history", "-"]), &history)), &["| out of bounds", "violated"]);
 }
 
 #[test]
@@ -127,7 +128,10 @@ fn slow_broker_that_exits_after_a_kill_is_reported_with_its_last_lines() {
         &on_one_broker(1, &home, once, &["--svg", "exit.svg"]),
         &["kill n1", "exit status: 7", "my log is corrupt", "clients/recovery/2"],
     );
-    assert!(home.join("highwater-kafka-seed-1.jsonl").is_file());
+    for file in ["highwater-kafka-seed-1.jsonl", "highwater-kafka-seed-1.cut.jsonl"] {
+        let printed = ends(1, &["history", utf8(&home.join(file))]);
+        contains(&printed, &["kill n1", "my log is corrupt", "clients/recovery/2"]);
+    }
     let picture = fs::read_to_string(home.join("exit.svg")).expect("a picture");
     roxmltree::Document::parse(&picture).expect("SVG");
     contains(&picture, &["is killed", "violates clients/recovery/2"]);
@@ -313,6 +317,21 @@ fn stored_histories_with_faults_of_disks_are_read() {
         contains(stored, &[&format!(r#""action":"{action}""#)]);
         contains(&text(&fed(&mut command(&["history", "-"]), stored)), &["holds"]);
     }
+}
+
+#[test]
+fn stored_history_repeats_its_violation_and_draws_it_as_text() {
+    let (stored, home) = (include_str!("../formats/v14/histories/zookeeper.jsonl"), scratch("home"));
+    let marked = stored.replace("required-identity", "<b>&").replace("responses/7", "responses/<7>");
+    let output = fed(command(&["history", "-", "--svg", "stated.svg"]).current_dir(&home), &marked);
+    assert_eq!(output.status.code(), Some(1));
+    contains(
+        &text(&output),
+        &["kill n1", "the script <b>&", "the file states this", "8 operations: violated"],
+    );
+    let picture = fs::read_to_string(home.join("stated.svg")).expect("a picture");
+    roxmltree::Document::parse(&picture).expect("SVG");
+    contains(&picture, &["&lt;b&gt;&amp;"]);
 }
 
 #[test]

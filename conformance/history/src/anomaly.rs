@@ -21,6 +21,10 @@ pub struct Anomaly {
     /// The offset that it is about.
     #[serde(skip)]
     pub(crate) offset: Option<i64>,
+    /// Its place among the violations that the history states. `None` if a check found it.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub violation: Option<usize>,
 }
 
 /// The result of checking a history.

@@ -17,6 +17,7 @@ mod lines;
 #[doc(hidden)]
 pub mod operation;
 mod story;
+mod violation;
 #[doc(hidden)]
 pub mod zookeeper;
 
@@ -25,13 +26,17 @@ use std::io::{self, Write};
 pub use anomaly::{Anomaly, Check, Cycle, Findings};
 use highwater_story::Story;
 use lines::Header;
-use operation::Operation;
+use operation::{Operation, Protocol};
+#[doc(hidden)]
+pub use violation::Violation;
 
 /// The operations of one test of one cluster.
 #[derive(Debug, Clone)]
 pub struct History {
     header: Header,
+    /// Those after the header's `until` come last.
     operations: Operations,
+    violations: Vec<Violation>,
 }
 
 #[derive(Debug, Clone)]
@@ -56,6 +61,30 @@ pub fn checks() -> impl Iterator<Item = Check> {
 }
 
 impl History {
+    fn new(header: Header, operations: Operations) -> Self {
+        Self { header, operations, violations: Vec::new() }
+    }
+
+    /// A history that also states violations. The `later` operations are only shown with those, and not checked.
+    #[doc(hidden)]
+    pub fn with_violations<T: Protocol>(
+        mut operations: Vec<Operation<T>>,
+        later: Vec<Operation<T>>,
+        violations: Vec<Violation>,
+    ) -> Self {
+        let until = operations.iter().map(|one| one.start).max().unwrap_or(0);
+        let has_later = !later.is_empty() && !violations.is_empty();
+        if has_later {
+            operations.extend(later.into_iter().map(|one| {
+                let start = one.start.max(until + 1);
+                Operation { start, end: one.end.map(|end| end.max(start)), ..one }
+            }));
+        }
+        let mut history = Self { violations, ..T::history(operations) };
+        history.header.until = has_later.then_some(until);
+        history
+    }
+
     /// Parses JSON Lines.
     ///
     /// # Errors
@@ -69,7 +98,7 @@ impl History {
     /// # Errors
     /// If writing fails.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        with_operations!(self, operations => lines::write(&self.header, operations, out))
+        with_operations!(self, operations => lines::write(&self.header, &self.violations, operations, out))
     }
 
     /// Adds a remark to the first line, such as the cluster's size and settings.
@@ -89,30 +118,27 @@ impl History {
         self.len() == 0
     }
 
-    /// Runs the checks.
+    /// Runs the checks. The violations that the history states follow their anomalies.
     pub fn check(&self) -> Findings {
+        let header = &self.header;
         let mut findings = match &self.operations {
-            Operations::Kafka(operations) => kafka::checks::run(operations),
-            Operations::ZooKeeper(operations) => zookeeper::checks::run(operations),
+            // It was cut to a violation, and the few operations before that could look like another.
+            _ if header.only.is_some() && !self.violations.is_empty() => Findings::default(),
+            Operations::Kafka(operations) => kafka::checks::run(header.checked(operations)),
+            Operations::ZooKeeper(operations) => zookeeper::checks::run(header.checked(operations)),
         };
-        if let Some(clause) = &self.header.only {
+        for (position, violation) in self.violations.iter().enumerate() {
+            findings.anomalies.push(with_operations!(self, all => violation.anomaly(position, all)));
+        }
+        if let Some(clause) = &header.only {
             findings.anomalies.retain(|anomaly| anomaly.clause == clause);
             findings.unverified.push(format!("the history was cut, so only {clause} is checked"));
         }
         findings
     }
 
-    /// A violation that the checks cannot see, such as a wait in vain, with the operations that led up to it at this time.
-    #[doc(hidden)]
-    pub fn anomaly_at(
-        &self,
-        time: operation::Time,
-        clause: &'static str,
-        found: &str,
-        expected: &str,
-    ) -> Anomaly {
-        let operations = with_operations!(self, operations => story::leading_up_to(operations, time));
-        Anomaly { clause, found: found.into(), expected: expected.into(), operations, ..Anomaly::default() }
+    fn violation(&self, anomaly: &Anomaly) -> Option<&Violation> {
+        self.violations.get(anomaly.violation?)
     }
 
     /// The operations that show an anomaly, and the faults until the last of them.
@@ -124,12 +150,15 @@ impl History {
             Operations::Kafka(all) => Operations::Kafka(story::cut(all, anomaly)),
             Operations::ZooKeeper(all) => Operations::ZooKeeper(story::cut(all, anomaly)),
         };
-        Self { header, operations }
+        Self { header, operations, violations: Vec::from_iter(self.violation(anomaly).cloned()) }
     }
 
-    /// The operations that show an anomaly and the faults nearest to them, one per line.
+    /// The operations that show an anomaly and the faults nearest to them, one per line. A violation's messages follow.
     pub fn listing(&self, anomaly: &Anomaly) -> String {
-        with_operations!(self, operations => story::listing(operations, anomaly))
+        let mut listing = with_operations!(self, operations => story::listing(operations, anomaly));
+        let messages = self.violation(anomaly).into_iter().flat_map(|it| &it.messages);
+        listing.extend(messages.map(|message| format!("\n{:8} {message}", "")));
+        listing
     }
 
     /// The same operations and faults as a diagram. `system` names what was tested, and `command` repeats the check.

@@ -4,7 +4,8 @@ use std::io::{self, Write};
 
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{Operation, Protocol};
+use crate::operation::{Operation, Protocol, Time};
+use crate::violation::{self, Violation};
 use crate::{History, Operations, kafka, zookeeper};
 
 const VERSION: u32 = 1;
@@ -22,6 +23,9 @@ pub(crate) struct Header {
     /// The clause whose anomaly the history was cut to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) only: Option<String>,
+    /// What starts later is shown, and not checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) until: Option<Time>,
 }
 
 fn version() -> u32 {
@@ -30,7 +34,16 @@ fn version() -> u32 {
 
 impl Header {
     pub(crate) fn new(protocol: &str) -> Self {
-        Self { history: protocol.to_owned(), version: VERSION, description: None, only: None }
+        Self { history: protocol.to_owned(), version: VERSION, description: None, only: None, until: None }
+    }
+
+    fn is_later<T>(&self, operation: &Operation<T>) -> bool {
+        self.until.is_some_and(|until| operation.start > until)
+    }
+
+    /// The operations that the checks get.
+    pub(crate) fn checked<'a, T>(&self, all: &'a [Operation<T>]) -> &'a [Operation<T>] {
+        &all[..all.partition_point(|one| !self.is_later(one))]
     }
 }
 
@@ -48,17 +61,28 @@ pub(crate) fn parse(text: &str) -> Result<History, String> {
         ));
     }
     // Each client's file may begin with the same line.
-    let lines: Vec<_> = lines.filter(|(_, line)| *line != first).collect();
+    let (stated, lines): (Vec<_>, Vec<_>) =
+        lines.filter(|(_, line)| *line != first).partition(|(_, line)| is_violation(line));
     let operations = match header.history.as_str() {
-        kafka::Op::NAME => Operations::Kafka(operations(&lines)?),
-        zookeeper::Op::NAME => Operations::ZooKeeper(operations(&lines)?),
+        kafka::Op::NAME => Operations::Kafka(operations(&header, &lines)?),
+        zookeeper::Op::NAME => Operations::ZooKeeper(operations(&header, &lines)?),
         other => return Err(format!("line {number}: found {other:?}; begin with {FIRST_LINES}")),
     };
-    Ok(History { header, operations })
+    let violation = |(number, line)| serde_json::from_str(line).map_err(|error| invalid(number, &error));
+    Ok(History {
+        header,
+        operations,
+        violations: stated.into_iter().map(violation).collect::<Result<_, _>>()?,
+    })
+}
+
+fn is_violation(line: &str) -> bool {
+    line.contains(violation::OP)
+        && serde_json::from_str(line).is_ok_and(|fields: serde_json::Value| fields["op"] == violation::OP)
 }
 
 /// Parsing takes longer than the checks, so each core gets a part.
-fn operations<T: Protocol>(lines: &[(usize, &str)]) -> Result<Vec<Operation<T>>, String> {
+fn operations<T: Protocol>(header: &Header, lines: &[(usize, &str)]) -> Result<Vec<Operation<T>>, String> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let parts: Vec<_> = lines
@@ -68,6 +92,9 @@ fn operations<T: Protocol>(lines: &[(usize, &str)]) -> Result<Vec<Operation<T>>,
         let mut all = Vec::with_capacity(lines.len());
         for part in parts {
             all.extend(part.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        }
+        if header.until.is_some() {
+            all.sort_by_key(|one| header.is_later(one));
         }
         Ok(all)
     })
@@ -104,16 +131,21 @@ fn invalid(number: usize, error: &serde_json::Error) -> String {
 
 pub(crate) fn write<T: Protocol>(
     header: &Header,
+    violations: &[Violation],
     operations: &[Operation<T>],
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let mut line = serde_json::to_vec(header)?;
-    for operation in operations {
-        line.push(b'\n');
-        out.write_all(&line)?;
+    write_lines([header], out)?;
+    write_lines(violations, out)?;
+    write_lines(operations, out)
+}
+
+fn write_lines(all: impl IntoIterator<Item: Serialize>, out: &mut dyn Write) -> io::Result<()> {
+    let mut line = Vec::new();
+    all.into_iter().try_for_each(|one| {
         line.clear();
-        serde_json::to_writer(&mut line, operation)?;
-    }
-    line.push(b'\n');
-    out.write_all(&line)
+        serde_json::to_writer(&mut line, &one)?;
+        line.push(b'\n');
+        out.write_all(&line)
+    })
 }

@@ -36,7 +36,7 @@ pub(crate) fn leading_up_to<T: Protocol>(all: &[Operation<T>], time: Time) -> Ve
     let (is_fault, mut kinds) = (|at: &usize| all[*at].op.as_fault().is_some(), BTreeSet::new());
     // A request that still waited at the end has no error.
     let has_failed = |one: &Operation<T>| {
-        !one.is_ok() && one.error.is_some() && one.end.is_some_and(|end| end + RECENT >= time)
+        !one.is_ok() && one.error.is_some() && one.end.is_some_and(|end| end.saturating_add(RECENT) >= time)
     };
     let failed = before().filter(|at| !is_fault(at) && has_failed(&all[*at]));
     let mut shown: Vec<usize> =
@@ -288,36 +288,5 @@ pub(crate) fn tell<T: Protocol>(
         start: lanes.scene(all, &faults, first),
         steps: steps.into_iter().map(step).collect(),
         loop_to: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::History;
-
-    const HISTORY: &str = r#"{"history":"zookeeper","version":1}
-{"client":"old","start":1000000,"end":1000001,"node":2,"outcome":"failed","error":"NoAuth","op":"sync"}
-{"start":30000000,"end":30000001,"outcome":"ok","op":"fault","action":"kill","nodes":[1]}
-{"client":"first","start":31000000,"end":31000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
-{"client":"last","start":32000000,"end":32000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
-{"start":50000000,"end":50000001,"outcome":"ok","op":"fault","action":"start","nodes":[1]}"#;
-
-    #[test]
-    fn wait_in_vain_is_shown_with_the_faults_and_the_last_error_of_each_kind() {
-        let history = History::parse(HISTORY).expect("a history");
-        let listing = history.listing(&history.anomaly_at(33_000_000, "clients/recovery/1", "", ""));
-        let lines: Vec<&str> = listing.lines().collect();
-        assert!(
-            matches!(lines[..], [kill, last] if kill.ends_with("kill n1") && last.contains("last → n2")),
-            "{listing}"
-        );
-    }
-
-    #[test]
-    fn failure_without_a_failed_request_is_drawn_on_a_node() {
-        let history = History::parse(HISTORY).expect("a history");
-        let story = history.story(&history.anomaly_at(60_000_000, "clients/recovery/2", "", ""), "", "");
-        assert_eq!((story.lanes.len(), story.steps.len()), (1, 2));
-        assert!(matches!(story.steps[1].events.last(), Some(highwater_story::Event::Note { lane: 0, .. })));
     }
 }

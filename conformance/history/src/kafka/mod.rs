@@ -167,7 +167,7 @@ impl Protocol for Op {
     const NAME: &'static str = "kafka";
 
     fn history(operations: Vec<Operation<Self>>) -> History {
-        History { header: Header::new(Self::NAME), operations: Operations::Kafka(operations) }
+        History::new(Header::new(Self::NAME), Operations::Kafka(operations))
     }
 
     fn from_fault(fault: Fault) -> Self {

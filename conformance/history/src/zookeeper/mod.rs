@@ -259,7 +259,7 @@ impl Protocol for Op {
     const NAME: &'static str = "zookeeper";
 
     fn history(operations: Vec<Operation<Self>>) -> History {
-        History { header: Header::new(Self::NAME), operations: Operations::ZooKeeper(operations) }
+        History::new(Header::new(Self::NAME), Operations::ZooKeeper(operations))
     }
 
     fn from_fault(fault: Fault) -> Self {

@@ -7,11 +7,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_client::Connector;
 use highwater_conformance_history::operation::{Protocol, Time};
-use highwater_conformance_history::{Anomaly, History};
+use highwater_conformance_history::{Anomaly, History, Violation};
 use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
-use highwater_proxy::Violation;
 use tokio::runtime::Builder;
 use tokio::time::Instant;
 
@@ -56,23 +55,14 @@ pub(super) struct Round<'a> {
     pub(super) except_sequences: &'a [String],
 }
 
-/// A violation that no operation shows.
-pub(super) struct Unrecorded {
-    pub(super) anomaly: Anomaly,
-    /// What the proxies saw, if they found it.
-    pub(super) messages: Vec<String>,
-    pub(super) script: Option<ScriptFailure>,
-}
-
 /// What happened.
 pub(super) struct Played {
     pub(super) nodes: usize,
     pub(super) history: History,
+    pub(super) operations: usize,
     pub(super) faults: usize,
-    /// In their order, but the proxies' come first.
-    pub(super) violated: Vec<Unrecorded>,
-    /// What those refer to: the history, and the faults after it.
-    pub(super) evidence: History,
+    /// For each violation that the history states, the script that found it, if any.
+    pub(super) scripts: Vec<Option<ScriptFailure>>,
     pub(super) logs: Logs,
     /// Why the round ended early, unless by a violation.
     pub(super) inconclusive: Option<String>,
@@ -89,15 +79,15 @@ impl Played {
         let Shape { ids, non_voters, has_dedicated_controllers, settings } = shape;
         let voters = ids.len() - non_voters.len();
         let description = describe(seed, ids.len(), voters, *has_dedicated_controllers, settings);
-        let evidence = W::Op::history(Vec::new());
         let (clause, expected) = KEEPS_RUNNING;
-        let anomaly = evidence.anomaly_at(0, clause, found, expected);
+        let violations = vec![Violation::new(0, clause, found, expected)];
         Self {
             nodes: ids.len(),
-            history: W::Op::history(Vec::new()).described(description),
+            history: History::with_violations::<W::Op>(Vec::new(), Vec::new(), violations)
+                .described(description),
+            operations: 0,
             faults: 0,
-            violated: vec![Unrecorded { anomaly, messages: Vec::new(), script: None }],
-            evidence,
+            scripts: vec![None],
             logs: Logs::default(),
             inconclusive: Some(format!("the cluster did not start: {found}")),
             was_overloaded: false,
@@ -231,31 +221,28 @@ pub(super) fn play<W: Workload>(
     let (violations, logs) = (nemesis.violations(), nemesis.open_logs());
     drop(nemesis);
 
-    let operations = recorder.take();
-    let others = statuses.violated();
-    let evidence = W::Op::history(match violations.is_empty() && others.is_empty() {
-        true => Vec::new(),
-        false => operations.iter().cloned().chain(recorder.take_later_faults()).collect(),
-    });
-    let of_proxies = violations.into_iter().map(|Violation { clause, what, messages, .. }| {
-        let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
-        Unrecorded {
-            anomaly: evidence.anomaly_at(time, clause, &what, BETWEEN_NODES),
-            messages: messages.into_iter().map(|(_, message)| message).collect(),
-            script: None,
-        }
-    });
-    let others =
-        others.into_iter().map(|Violated { requirement: (clause, expected), found, time, script }| {
-            let anomaly = evidence.anomaly_at(recorder.time_of(time), clause, &found, expected);
-            Unrecorded { anomaly, messages: Vec::new(), script }
+    let of_proxies =
+        violations.into_iter().map(|highwater_proxy::Violation { clause, what, messages, .. }| {
+            let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
+            let mut violation = Violation::new(time, clause, &what, BETWEEN_NODES);
+            violation.messages = messages.into_iter().map(|(_, message)| message).collect();
+            (violation, None)
         });
+    let others = statuses.violated().into_iter().map(
+        |Violated { requirement: (clause, expected), found, time, script }| {
+            (Violation::new(recorder.time_of(time), clause, &found, expected), script)
+        },
+    );
+    let (violations, scripts) = of_proxies.chain(others).unzip();
+    let operations = recorder.take();
+    let faults = operations.iter().filter(|one| one.op.as_fault().is_some()).count();
     Ok(Played {
         nodes: size,
-        faults: operations.iter().filter(|one| one.op.as_fault().is_some()).count(),
-        history: W::Op::history(operations).described(description),
-        violated: of_proxies.chain(others).collect(),
-        evidence,
+        operations: operations.len() - faults,
+        faults,
+        history: History::with_violations(operations, recorder.take_later_faults(), violations)
+            .described(description),
+        scripts,
         logs,
         inconclusive,
         was_overloaded,

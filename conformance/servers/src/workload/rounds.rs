@@ -263,7 +263,7 @@ impl Judge<'_> {
             report: self.judge(&played, &findings),
             was_overloaded: played.was_overloaded,
             nodes: played.nodes,
-            operations: played.history.len() - played.faults,
+            operations: played.operations,
             faults: played.faults,
             notes: played.notes,
             left_out: played.left_out,
@@ -282,17 +282,12 @@ impl Judge<'_> {
         let mut report = WorkloadReport::default();
         let anomaly =
             findings.anomalies.iter().find(|anomaly| !observer.is_known(anomaly.clause, &anomaly.found));
-        let in_history = anomaly.map(|anomaly| self.failure(&played.history, anomaly, &[]));
-        report.failure = in_history.or_else(|| {
-            let first =
-                played.violated.iter().find(|it| !observer.is_known(it.anomaly.clause, &it.anomaly.found))?;
-            Some(self.failure(&played.evidence, &first.anomaly, &first.messages))
-        });
+        report.failure = anomaly.map(|anomaly| self.failure(&played.history, anomaly));
         match (&report.failure, &played.inconclusive) {
             (Some(first), _) => report.notes.extend(self.other_findings(first, &findings.anomalies, played)),
             (None, Some(why)) => report.inconclusive = Some(format!("seed {}: {why}", self.seed)),
             // A known violation may keep records from being read.
-            (None, None) if findings.anomalies.is_empty() && played.violated.is_empty() => {
+            (None, None) if findings.anomalies.is_empty() => {
                 report.inconclusive = findings.unverified.first().cloned()
             }
             (None, None) => {}
@@ -315,12 +310,11 @@ impl Judge<'_> {
         report
     }
 
-    fn failure(&self, history: &History, anomaly: &Anomaly, messages: &[String]) -> WorkloadFailure {
+    fn failure(&self, history: &History, anomaly: &Anomaly) -> WorkloadFailure {
         let mut failure = WorkloadFailure::default();
         (failure.seed, failure.clause) = (self.seed, anomaly.clause.to_owned());
         (failure.found, failure.expected) = (anomaly.found.clone(), anomaly.expected.clone());
         failure.operations = history.listing(anomaly);
-        failure.operations.extend(messages.iter().map(|message| format!("\n{:8} {message}", "")));
         // The story's summary is one sentence, without a server's log.
         let mut brief = anomaly.clone();
         brief.found = first_line(&anomaly.found).to_owned();
@@ -335,15 +329,12 @@ impl Judge<'_> {
         let is_new =
             |it: &Anomaly| it.found != first.found && !self.request.observer.is_known(it.clause, &it.found);
         let mut clauses = BTreeSet::from([first.clause.as_str()]);
-        let recorded = anomalies.iter().filter(|it| is_new(it) && clauses.insert(it.clause));
-        let unrecorded = played.violated.iter().filter(|it| is_new(&it.anomaly));
-        let all = recorded
-            .map(|anomaly| (anomaly, None))
-            .chain(unrecorded.map(|it| (&it.anomaly, it.script.as_ref())))
-            .map(|(anomaly, script)| match script {
-                Some(_) => (anomaly.clause, first_line(&anomaly.found), script),
-                None => (anomaly.clause, anomaly.found.trim_end(), None),
-            });
+        let new =
+            anomalies.iter().filter(|it| is_new(it) && (it.violation.is_some() || clauses.insert(it.clause)));
+        let all = new.map(|it| match it.violation.and_then(|position| played.scripts[position].as_ref()) {
+            Some(script) => (it.clause, first_line(&it.found), Some(script)),
+            None => (it.clause, it.found.trim_end(), None),
+        });
         Vec::from_iter(
             scripts::fold_findings(all)
                 .iter()
