@@ -28,7 +28,7 @@ use crate::records::{self, Draft, Stored};
 use crate::wire::{CONSUMER, EARLIEST, LATEST, NoResponse, Wire, check_responses, connection_config};
 
 /// The newest version of Produce that identifies topics by name.
-const PRODUCE_BY_NAME: i16 = 12;
+pub(crate) const PRODUCE_BY_NAME: i16 = 12;
 
 /// The polling interval.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);

@@ -8,7 +8,8 @@ use std::thread::spawn;
 
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::messages::{FetchRequest, ListOffsetsRequest, SyncGroupRequest};
+use highwater_wire::messages::fetch::response::PartitionData;
+use highwater_wire::messages::{FetchRequest, JoinGroupRequest, ListOffsetsRequest, SyncGroupRequest};
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode};
 
 use super::{number, read_frame, write_frame};
@@ -25,6 +26,14 @@ enum Damage {
     WithoutLeader,
     /// Only for SyncGroup.
     Loading,
+    /// Only for Fetch. Each response for several topics lacks one.
+    WithoutTopic,
+    /// Only for Fetch. Each incremental response gets one more partition.
+    WithForeignPartition,
+    /// Only for JoinGroup.
+    WithoutSubscriptions,
+    /// Only for SyncGroup.
+    OtherProtocol,
 }
 
 /// Each damages those responses to an API that have these numbers, counted from 0.
@@ -42,6 +51,23 @@ impl Damage {
                 for partition in it.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
                     (partition.error_code, partition.records) = (ErrorCode::LEADER_NOT_AVAILABLE.0, None);
                 }
+            }),
+            Self::WithoutTopic => changed::<FetchRequest>(version, response, |it| {
+                it.responses.truncate(it.responses.len().saturating_sub(1).max(1));
+            }),
+            Self::WithForeignPartition => changed::<FetchRequest>(version, response, |it| {
+                // A response with few topics is incremental.
+                if let [topic] | [topic, _] | [topic, _, _] = &mut it.responses[..]
+                    && it.session_id != 0
+                {
+                    topic.partitions.push(PartitionData { partition_index: 99, ..Default::default() });
+                }
+            }),
+            Self::WithoutSubscriptions => changed::<JoinGroupRequest>(version, response, |it| {
+                it.members.iter_mut().for_each(|member| member.metadata.clear());
+            }),
+            Self::OtherProtocol => changed::<SyncGroupRequest>(version, response, |it| {
+                it.protocol_name = Some("other".into());
             }),
             Self::Loading => changed::<SyncGroupRequest>(version, response, |it| {
                 it.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS.0;
@@ -134,10 +160,20 @@ fn workload_reports_responses_that_a_retry_would_hide() {
     let printed = run(1, "workload --workload-time 2s", &damages);
     contains(&printed, &["clients/errors/2", "n1 responded to Fetch with LEADER_NOT_AVAILABLE"]);
     contains(&printed, &["clients/protocol/1", "a response to Produce v", "a response to no request"]);
-    contains(
-        &printed,
-        &["clients/protocol/2", "a response to ListOffsets about no partition, for a request"],
-    );
+    contains(&printed, &["clients/protocol/2", "a response to ListOffsets that lacks"]);
+}
+
+#[test]
+fn workload_reports_responses_that_a_consumer_would_refuse() {
+    let damages = [
+        (ApiKey::Fetch, 0..60, Damage::WithoutTopic),
+        (ApiKey::Fetch, 60..200, Damage::WithForeignPartition),
+        (ApiKey::JoinGroup, 0..40, Damage::WithoutSubscriptions),
+        (ApiKey::SyncGroup, 0..5, Damage::OtherProtocol),
+    ];
+    let printed = run(1, "workload --workload-time 2s", &damages);
+    contains(&printed, &["clients/protocol/2", "a response to Fetch that lacks", "outside its session"]);
+    contains(&printed, &["clients/protocol/3", "without its subscription", "has the protocol \"other\""]);
 }
 
 #[test]

@@ -212,7 +212,7 @@ pub(super) fn responses_are_valid(Facts { index, .. }: &Facts<'_>) -> Checked {
         ensure!(
             false,
             [at],
-            "a response to each request, in order",
+            "a valid response to each request, in order",
             "{place} sent {client} {}",
             invalid.found
         );

@@ -11,7 +11,8 @@ use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::{Node, Outcome};
 use highwater_wire::{ApiRequest, ErrorCode};
 
-use super::responses::{Checked, Partitions};
+use super::response_partitions::Partitions;
+use super::responses::{Checked, Exchange, SAME_PARTITIONS};
 use super::{Shared, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::Pending;
@@ -156,13 +157,17 @@ pub(super) struct InFlight<R> {
     on: Arc<Checked>,
     /// Those that the response must name.
     partitions: Option<Partitions>,
+    version: i16,
 }
 
 impl<R: ApiRequest<Response: 'static>> InFlight<R> {
     pub(super) async fn response(self, wait: Duration) -> Result<R::Response, Failure> {
         let response = self.response.within(wait).await.inspect_err(|_| self.on.check())?.0;
-        self.partitions.map_or(Ok(()), |asked| self.on.check_partitions(R::API_KEY, asked, &response))?;
-        Ok(response)
+        // It fails, so that no entry is taken for that of another partition.
+        let difference = |asked| Partitions::of_response(&response, self.version)?.difference(asked);
+        let Some(difference) = self.partitions.as_ref().and_then(difference) else { return Ok(response) };
+        let api = R::API_KEY.name();
+        Err(self.on.exchange.reject(SAME_PARTITIONS, api, format!("a response to {api} that {difference}")))
     }
 }
 
@@ -295,9 +300,13 @@ impl Client {
             frame_bytes_max: RESPONSE_BYTES_MAX,
         };
         let connection = Connection::open_secured(address, &config, &self.shared.context.connector).await?;
-        let checked = Arc::new(Checked::new(connection, node, self));
+        let checked = Arc::new(Checked { connection, exchange: self.exchange(node) });
         self.connections.insert(node, Arc::clone(&checked));
         Ok(checked)
+    }
+
+    pub(super) fn exchange(&self, node: Node) -> Exchange {
+        Exchange { shared: Arc::clone(&self.shared), client: self.name.clone(), node }
     }
 
     /// Closes a connection. Responses that are on their way are lost.
@@ -318,11 +327,12 @@ impl Client {
         highest: i16,
     ) -> Result<InFlight<R>, Failure> {
         let on = self.checked(node).await?;
-        // Scripts also send requests that are refused as a whole, and compare the responses themselves.
-        let partitions = if self.is_script { None } else { Partitions::of(&request) };
         let version = on.connection.version::<AllVersions<R>>(highest)?;
+        // Scripts and played peers also send requests that are refused as a whole, and compare the responses themselves.
+        let is_checked = !self.is_script && !self.is_at_controller(node);
+        let partitions = is_checked.then(|| Partitions::of_request(&request, version)).flatten();
         let response = on.connection.submit(&AllVersions(request), version).await?;
-        Ok(InFlight { response, on, partitions })
+        Ok(InFlight { response, on, partitions, version })
     }
 
     pub(super) async fn ask<R: ApiRequest<Response: 'static> + 'static>(

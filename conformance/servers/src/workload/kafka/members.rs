@@ -20,7 +20,7 @@ use super::client::{Client, Failure, TIMEOUT, check, record};
 use super::commits::{commit, coordinator, fetch_offsets, loses_coordinator};
 use super::topics::Partition;
 use super::transform::Transform;
-use super::{IDLE_GROUP, MIXED_GROUP};
+use super::{IDLE_GROUP, MIXED_GROUP, joins};
 use crate::application::{ASSIGNOR, PROTOCOL_TYPE, consumer_protocol};
 use crate::workload::recorder::lock;
 
@@ -193,7 +193,8 @@ impl Member {
                     self.own.member = response.member_id.chars().take(200).collect();
                 }
                 check(response.error_code)?;
-                if self.own.member.is_empty() { Err(Failure::missing("member id")) } else { Ok(response) }
+                let checked = joins::check_join(&response, &self.partitions[0].name, self.is_static);
+                checked.map(|()| response).map_err(|why| self.reject(node, "JoinGroup", &why))
             });
         record(pending, &result, |op, response| {
             let (generation, timeout) =
@@ -201,6 +202,10 @@ impl Member {
             *op = Op::JoinGroup(Membership { generation, timeout, ..self.own.clone() })
         });
         result
+    }
+
+    fn reject(&self, node: Node, api: &str, why: &str) -> Failure {
+        self.client.exchange(node).reject(joins::USABLE, api, format!("a response to {api} that {why}"))
     }
 
     fn session_timeout(&self) -> Duration {
@@ -222,7 +227,7 @@ impl Member {
         let joined = joined?;
         let mut indexes: BTreeMap<&Str, Vec<i32>> =
             joined.members.iter().take(100).map(|member| (&member.member_id, Vec::new())).collect();
-        indexes.retain(|_, _| !joined.skip_assignment);
+        indexes.retain(|_, _| joined.leader == joined.member_id && !joined.skip_assignment);
         for partition in self.partitions.iter() {
             self.client
                 .rng
@@ -278,10 +283,10 @@ impl Member {
         let pending = self.client.begin(node, Op::SyncGroup(op.clone()));
         let result =
             self.client.ask(node, request, i16::MAX, self.rebalance_timeout()).await.and_then(|response| {
-                check(response.error_code).map(|()| {
-                    assigned(response.assignment)
-                        .unwrap_or_else(|| vec!["bytes that cannot be decoded".to_owned()])
-                })
+                check(response.error_code)?;
+                joins::check_sync(&response).map_err(|why| self.reject(node, "SyncGroup", &why))?;
+                Ok(assigned(response.assignment)
+                    .unwrap_or_else(|| vec!["bytes that cannot be decoded".to_owned()]))
             });
         record(pending, &result, |recorded, assignment| {
             *recorded = Op::SyncGroup(Membership { assignment: assignment.clone(), ..op })

@@ -10,6 +10,8 @@ use highwater_wire::messages::fetch::request::{FetchTopic, ForgottenTopic};
 
 use super::client::{Client, Failure, TIMEOUT, check};
 use super::readers::{FROM_FOLLOWERS, Position, SIZES, begin, data_of, fetch, received, request, topic};
+use super::response_partitions::Partitions;
+use super::responses::SAME_PARTITIONS;
 use super::stale_high_watermarks::FollowerWait;
 use super::topics::{Partition, Policy};
 use crate::wire::FETCH_BY_NAME;
@@ -193,10 +195,15 @@ impl Reader {
                 (*place, begin(client, node, &partitions[*place], *position, (&request, version)))
             })
             .collect();
-        let response = client
-            .ask(node, request, version, TIMEOUT)
-            .await
-            .and_then(|response| check(response.error_code).map(|()| response));
+        let response = client.ask(node, request, version, TIMEOUT).await.and_then(|response| {
+            check(response.error_code)?;
+            let held = Vec::from_iter(wanted.keys().map(|place| &partitions[*place]));
+            let Some(others) = Partitions::outside_session(&response, version, &held) else {
+                return Ok(response);
+            };
+            let found = format!("a response to Fetch about {others}, outside its session");
+            Err(client.exchange(node).reject(SAME_PARTITIONS, "session", found))
+        });
 
         let (mut errors, mut ahead) = (BTreeMap::new(), Vec::new());
         for (place, pending) in pending {

@@ -8,7 +8,7 @@ use highwater_conformance_history::zookeeper::{
     Connect, Event, EventType, Invalid, NO_RESPONSE, Op, Plain, SetWatches, WatchKind, is_path,
 };
 use highwater_jute::connect::{
-    ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, WatcherEvent, event, xid,
+    ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, WatcherEvent, event, state, xid,
 };
 use highwater_jute::request::AuthRequest;
 use highwater_jute::{ErrorCode, OpCode, Record, Request, Response};
@@ -249,19 +249,19 @@ impl Session {
             read_only: Some(false),
         };
         let pending = self.context.recorder.begin(&self.name, Some(node), Op::Connect(connect));
-        let response =
-            match exchange::<ConnectResponse>(&mut connection, |out| request.write(out), deadline).await {
-                Ok(response) if response.timeout > 0 => response,
-                Ok(_) => {
-                    pending.end(Outcome::Failed, Some("SessionExpired".to_owned()), |_| {});
-                    return Ok(false);
-                }
-                Err(broken) => {
-                    let error = self.fail(node, broken);
-                    pending.end(Outcome::Unknown, Some(error.clone()), |_| {});
-                    return Err(format!("n{node}: {error}"));
-                }
-            };
+        let response = exchange(&mut connection, |out| request.write(out), deadline).await;
+        let response = match response.and_then(writable) {
+            Ok(response) if response.timeout > 0 => response,
+            Ok(_) => {
+                pending.end(Outcome::Failed, Some("SessionExpired".to_owned()), |_| {});
+                return Ok(false);
+            }
+            Err(broken) => {
+                let error = self.fail(node, broken);
+                pending.end(Outcome::Unknown, Some(error.clone()), |_| {});
+                return Err(format!("n{node}: {error}"));
+            }
+        };
         let granted = response.timeout.unsigned_abs();
         pending.ok(|op| {
             if let Op::Connect(connect) = op {
@@ -278,7 +278,10 @@ impl Session {
             };
             let write = |out: &mut Vec<u8>| write_request(out, xid::AUTH, &Request::Auth(auth));
             let broken = match exchange::<ReplyHeader>(&mut connection, write, deadline).await {
-                Ok(ReplyHeader { err: 0, .. }) => None,
+                Ok(ReplyHeader { err: 0, xid: xid::AUTH, .. }) => None,
+                Ok(ReplyHeader { err: 0, xid, .. }) => {
+                    Some(Broken::Invalid(format!("a response with xid {xid}, expected {}", xid::AUTH)))
+                }
                 Ok(ReplyHeader { err, .. }) => {
                     let error = self.auth_error.insert(format!("auth: {}", codec::error_name(err)));
                     Some(Broken::Closed(error.clone()))
@@ -416,6 +419,13 @@ impl Session {
             event::NODE_CHILDREN_CHANGED => (EventType::ChildrenChanged, &[WatchKind::Children]),
             other => return Err(Broken::Invalid(format!("an event of type {other}"))),
         };
+        // Clients pass it on as the state of their connection.
+        if it.state != state::SYNC_CONNECTED {
+            return Err(Broken::Invalid(format!(
+                "an event with the state {} in place of SyncConnected",
+                it.state
+            )));
+        }
         let path = codec::valid(it.path, is_path).map_err(Broken::Invalid)?;
         ended.iter().for_each(|kind| self.watches.remove(&path, *kind));
         let event =
@@ -443,6 +453,14 @@ pub(super) async fn exchange<R: Record>(
     frame(&mut bytes, write);
     connection.send(&bytes, deadline).await?;
     read(&mut &connection.receive(deadline).await?[..])
+}
+
+/// These clients accept no read-only server.
+fn writable(response: ConnectResponse) -> Result<ConnectResponse, Broken> {
+    match response.read_only {
+        Some(true) if response.timeout > 0 => Err(Broken::Invalid("a read-only session".to_owned())),
+        _ => Ok(response),
+    }
 }
 
 fn reply(mut op: Op, code: OpCode, header: ReplyHeader, mut body: &[u8]) -> Result<(Outcome, Reply), Broken> {
