@@ -382,6 +382,7 @@ fn slow_server_that_enforces_no_authentication_fails() {
         &printed,
         &["clients/responses/7", "the script required-identity", "a client without an identity"],
     );
+    contains(&printed, &["→ n1: create path=\"/script-required-identity-", ": create response path="]);
 }
 
 #[test]
@@ -391,6 +392,7 @@ fn slow_broker_that_lets_everyone_pass_its_acls_fails() {
         exec {{program}} broker {{dir}}/server.properties";
     let printed = on_one_broker(1, &scratch("home"), script, &["--fail-fast"]);
     contains(&printed, &["clients/responses/10", "instead of a denial of the TOPIC"]);
+    contains(&printed, &["script-1 → n1: ", "n1 → script-1: "]);
 }
 
 #[test]

@@ -21,6 +21,9 @@ pub struct Anomaly {
     /// The offset that it is about.
     #[serde(skip)]
     pub(crate) offset: Option<i64>,
+    /// See [`crate::Violation::messages`].
+    #[serde(skip)]
+    pub(crate) messages: Vec<crate::Message>,
     /// Its place among the violations that the history states. `None` if a check found it.
     #[doc(hidden)]
     #[serde(skip)]

@@ -28,7 +28,7 @@ use highwater_story::Story;
 use lines::Header;
 use operation::{Operation, Protocol};
 #[doc(hidden)]
-pub use violation::Violation;
+pub use violation::{Message, Violation};
 
 /// The operations of one test of one cluster.
 #[derive(Debug, Clone)]
@@ -137,10 +137,6 @@ impl History {
         findings
     }
 
-    fn violation(&self, anomaly: &Anomaly) -> Option<&Violation> {
-        self.violations.get(anomaly.violation?)
-    }
-
     /// The operations that show an anomaly, and the faults until the last of them.
     #[must_use]
     pub fn cut(&self, anomaly: &Anomaly) -> Self {
@@ -150,15 +146,13 @@ impl History {
             Operations::Kafka(all) => Operations::Kafka(story::cut(all, anomaly)),
             Operations::ZooKeeper(all) => Operations::ZooKeeper(story::cut(all, anomaly)),
         };
-        Self { header, operations, violations: Vec::from_iter(self.violation(anomaly).cloned()) }
+        let violation = anomaly.violation.and_then(|position| self.violations.get(position));
+        Self { header, operations, violations: Vec::from_iter(violation.cloned()) }
     }
 
-    /// The operations that show an anomaly and the faults nearest to them, one per line. A violation's messages follow.
+    /// The operations that show an anomaly and the faults nearest to them, one per line.
     pub fn listing(&self, anomaly: &Anomaly) -> String {
-        let mut listing = with_operations!(self, operations => story::listing(operations, anomaly));
-        let messages = self.violation(anomaly).into_iter().flat_map(|it| &it.messages);
-        listing.extend(messages.map(|message| format!("\n{:8} {message}", "")));
-        listing
+        with_operations!(self, operations => story::listing(operations, anomaly))
     }
 
     /// The same operations and faults as a diagram. `system` names what was tested, and `command` repeats the check.

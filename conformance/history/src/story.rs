@@ -9,6 +9,7 @@ use crate::operation::{Action, Fault, Node, Operation, Outcome, Protocol, Time};
 
 /// How many faults and elections are shown. The cut history has them all.
 const EVENTS_MAX: usize = 14;
+const EVENTS_BESIDE_MESSAGES: usize = 4;
 
 /// A failure that no operation shows is drawn with this many of the requests that failed in this time before it.
 const FAILED_MAX: usize = 6;
@@ -65,7 +66,7 @@ fn shown<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> Vec<usize> {
     let elections = anomaly.context.iter().copied().filter(|at| all[*at].op.election().is_some());
     let mut around: Vec<usize> = faults(all).chain(elections).filter(|at| all[*at].start <= last).collect();
     around.sort_by_cached_key(distance);
-    around.truncate(EVENTS_MAX);
+    around.truncate(if anomaly.messages.is_empty() { EVENTS_MAX } else { EVENTS_BESIDE_MESSAGES });
     in_order(all, around.into_iter().chain(anomaly.operations.iter().copied()))
 }
 
@@ -87,12 +88,12 @@ fn election<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly, at: usize) -> 
     all[at].op.election().filter(|_| !anomaly.operations.contains(&at))
 }
 
-fn origin<T>(all: &[Operation<T>]) -> Time {
-    all.iter().map(|operation| operation.start).min().unwrap_or(0)
+fn origin<T>(all: &[Operation<T>], anomaly: &Anomaly) -> Time {
+    all.iter().map(|one| one.start).chain(anomaly.messages.iter().map(|one| one.start)).min().unwrap_or(0)
 }
 
 pub(crate) fn listing<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> String {
-    let origin = origin(all);
+    let origin = origin(all, anomaly);
     let line = |at: usize| {
         let operation = &all[at];
         let what = match (operation.op.as_fault(), election(all, anomaly, at)) {
@@ -112,10 +113,19 @@ pub(crate) fn listing<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> S
     let mut lines = Vec::new();
     for &at in &shown {
         let count = std::iter::from_fn(|| omitted.next_if(|fault| all[*fault].start < all[at].start)).count();
-        lines.extend((count > 0).then(|| format!("{:>8} faults and repairs not shown: {count}", "…")));
-        lines.push(line(at));
+        let gap = (count > 0).then(|| format!("{:>8} faults and repairs not shown: {count}", "…"));
+        lines.extend(gap.into_iter().chain([line(at)]).map(|line| (all[at].start, line)));
     }
-    lines.join("\n")
+    for message in &anomaly.messages {
+        lines.push((message.start, format!("{:>8} {message}", seconds(message.start - origin))));
+    }
+    lines.sort_by_key(|(time, _)| *time);
+    Vec::from_iter(lines.into_iter().map(|(_, line)| line)).join("\n")
+}
+
+/// The node with a name such as `n1`.
+fn node_named(name: &str) -> Option<Node> {
+    name.strip_prefix('n')?.parse().ok()
 }
 
 /// The lanes of a diagram: nodes, then clients. `None` stands for a node that the client did not know.
@@ -131,6 +141,10 @@ impl Lanes<'_> {
 
     fn client(&self, client: &str) -> usize {
         self.nodes.len() + self.clients.iter().position(|one| *one == client).unwrap_or(0)
+    }
+
+    fn named(&self, name: &str) -> usize {
+        node_named(name).map_or_else(|| self.client(name), |node| self.node(Some(node)))
     }
 
     fn all(&self) -> Vec<Lane> {
@@ -211,15 +225,9 @@ fn message(from: usize, to: usize, text: String) -> Vec<Event> {
     vec![Event::Send { from, to, text: text.clone() }, Event::Receive { from, to, text }]
 }
 
-pub(crate) fn tell<T: Protocol>(
-    all: &[Operation<T>],
-    anomaly: &Anomaly,
-    system: &str,
-    command: &str,
-) -> Story {
-    let shown = shown(all, anomaly);
+fn lanes<'a, T: Protocol>(all: &'a [Operation<T>], anomaly: &'a Anomaly, shown: &[usize]) -> Lanes<'a> {
     let (mut nodes, mut clients) = (BTreeSet::new(), Vec::new());
-    for &at in &shown {
+    for &at in shown {
         match (all[at].op.as_fault(), election(all, anomaly, at)) {
             (Some(fault), _) => {
                 let ends = fault.links.iter().flat_map(|&(from, to)| [from, to]);
@@ -232,10 +240,24 @@ pub(crate) fn tell<T: Protocol>(
             }
         }
     }
+    for name in anomaly.messages.iter().flat_map(|one| [one.from.as_str(), &one.to]) {
+        nodes.extend(node_named(name).map(Some));
+        clients.extend(Some(name).filter(|name| node_named(name).is_none() && !clients.contains(name)));
+    }
     if nodes.is_empty() {
         nodes.insert(None);
     }
-    let lanes = Lanes { nodes: nodes.into_iter().collect(), clients };
+    Lanes { nodes: nodes.into_iter().collect(), clients }
+}
+
+pub(crate) fn tell<T: Protocol>(
+    all: &[Operation<T>],
+    anomaly: &Anomaly,
+    system: &str,
+    command: &str,
+) -> Story {
+    let shown = shown(all, anomaly);
+    let lanes = lanes(all, anomaly, &shown);
 
     let mut steps: Vec<(Time, Vec<Event>)> = Vec::new();
     for &at in &shown {
@@ -259,17 +281,21 @@ pub(crate) fn tell<T: Protocol>(
             steps.extend(operation.end.map(|end| (end, events)));
         }
     }
+    for one in &anomaly.messages {
+        steps.push((one.start, message(lanes.named(&one.from), lanes.named(&one.to), one.text.clone())));
+    }
     steps.sort_by_key(|(time, _)| *time);
     if let Some((_, events)) = steps.last_mut() {
         let last = anomaly.operations.iter().map(|at| &all[*at]).max_by_key(|one| one.end);
+        let client = last.filter(|last| last.op.as_fault().is_none()).map(|last| lanes.client(&last.client));
         events.extend(notes(
-            last.filter(|last| last.op.as_fault().is_none()).map_or(0, |last| lanes.client(&last.client)),
+            anomaly.messages.last().map(|last| lanes.named(&last.to)).or(client).unwrap_or(0),
             Mark::Expire,
             &format!("violates {}", anomaly.clause),
         ));
     }
 
-    let (origin, faults) = (origin(all), in_order(all, faults(all)));
+    let (origin, faults) = (origin(all, anomaly), in_order(all, faults(all)));
     let first = steps.first().map_or(0, |(time, _)| time.saturating_sub(1));
     let step = |(time, events): (Time, Vec<Event>)| Step {
         action: format!("{} s", seconds(time - origin)),

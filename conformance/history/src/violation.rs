@@ -1,6 +1,7 @@
 //! Violations that a history states, because none of its operations shows them.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
@@ -23,9 +24,39 @@ pub struct Violation {
     clause: String,
     found: String,
     expected: String,
-    /// The messages between the nodes that show it.
+    /// The messages that show it: those of a script, or those between the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub messages: Vec<String>,
+    pub messages: Vec<Message>,
+}
+
+/// A request, response or event that is no operation of the history.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Message {
+    pub(crate) start: Time,
+    /// A node such as `n1`, or else a client.
+    pub(crate) from: String,
+    pub(crate) to: String,
+    pub(crate) text: String,
+    /// What it carries. This is listed, and not drawn.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub fields: String,
+}
+
+impl Message {
+    /// A message that was seen at this time.
+    pub fn new(start: Time, from: &str, to: &str, text: &str) -> Self {
+        let [from, to, text] = [from, to, text].map(str::to_owned);
+        Self { start, from, to, text, fields: String::new() }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { from, to, text, fields, .. } = self;
+        write!(f, "{from} → {to}: {text}{}{fields}", if fields.is_empty() { "" } else { " " })
+    }
 }
 
 impl Violation {
@@ -42,6 +73,7 @@ impl Violation {
             found: self.found.clone(),
             expected: self.expected.clone(),
             operations: leading_up_to(all, self.start),
+            messages: self.messages.clone(),
             violation: Some(position),
             ..Anomaly::default()
         }
@@ -61,6 +93,8 @@ fn interned(clause: &str) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use highwater_story::Event;
+
     use super::*;
     use crate::{History, Operations, kafka};
 
@@ -75,7 +109,7 @@ mod tests {
 {"client":"first","start":31000000,"end":31000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
 {"client":"violation","start":32000000,"end":32000001,"node":2,"outcome":"unknown","error":"ConnectionLoss","op":"sync"}
 {"start":50000000,"end":50000001,"outcome":"ok","op":"fault","action":"start","nodes":[1]}
-{"op":"violation","start":60000000,"clause":"zab/vote/1","found":"two votes","expected":"one","messages":["n1 → n2: a vote"]}"#;
+{"op":"violation","start":60000000,"clause":"zab/vote/1","found":"two votes","expected":"one","messages":[{"start":40000000,"from":"c","to":"n2","text":"a vote","fields":"epoch=3"}]}"#;
 
     fn saved(history: &History) -> History {
         let mut lines = Vec::new();
@@ -99,9 +133,10 @@ mod tests {
     #[test]
     fn violation_without_a_failed_request_is_drawn_on_a_node() {
         let history = History::parse(HISTORY).unwrap();
-        let story = history.story(&history.check().anomalies[1], "", "");
+        let story =
+            history.story(&Anomaly { messages: Vec::new(), ..history.check().anomalies.remove(1) }, "", "");
         assert_eq!((story.lanes.len(), story.steps.len()), (1, 2));
-        assert!(matches!(story.steps[1].events.last(), Some(highwater_story::Event::Note { lane: 0, .. })));
+        assert!(matches!(story.steps[1].events.last(), Some(Event::Note { lane: 0, .. })));
     }
 
     #[test]
@@ -110,7 +145,13 @@ mod tests {
         let cut = saved(&history.cut(&history.check().anomalies[1]));
         let [anomaly] = &cut.check().anomalies[..] else { panic!("not one anomaly") };
         assert_eq!((anomaly.clause, cut.len()), ("zab/vote/1", 2));
-        assert!(cut.listing(anomaly).ends_with("n1 → n2: a vote"));
+        assert_eq!(
+            cut.listing(anomaly),
+            "   0.000 kill n1\n  10.000 c → n2: a vote epoch=3\n  20.000 start n1"
+        );
+        let story = cut.story(anomaly, "", "");
+        assert_eq!(Vec::from_iter(story.lanes.iter().map(|lane| &lane.name)), ["n1", "n2", "c"]);
+        assert_eq!(story.steps[1].events[0], Event::Send { from: 2, to: 1, text: "a vote".to_owned() });
     }
 
     #[test]

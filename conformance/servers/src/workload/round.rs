@@ -7,7 +7,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use highwater_client::Connector;
 use highwater_conformance_history::operation::{Protocol, Time};
-use highwater_conformance_history::{Anomaly, History, Violation};
+use highwater_conformance_history::{Anomaly, History, Message, Violation};
 use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_net::simulation::Simulation;
@@ -221,18 +221,14 @@ pub(super) fn play<W: Workload>(
     let (violations, logs) = (nemesis.violations(), nemesis.open_logs());
     drop(nemesis);
 
-    let of_proxies =
-        violations.into_iter().map(|highwater_proxy::Violation { clause, what, messages, .. }| {
-            let time = messages.last().map_or(Time::MAX, |(time, _)| recorder.time_of(*time));
-            let mut violation = Violation::new(time, clause, &what, BETWEEN_NODES);
-            violation.messages = messages.into_iter().map(|(_, message)| message).collect();
-            (violation, None)
-        });
-    let others = statuses.violated().into_iter().map(
-        |Violated { requirement: (clause, expected), found, time, script }| {
-            (Violation::new(recorder.time_of(time), clause, &found, expected), script)
-        },
-    );
+    let of_proxies = violations.iter().map(|it| (between_nodes(it, |time| recorder.time_of(time)), None));
+    let others = statuses.violated().into_iter().map(|it| {
+        let Violated { requirement: (clause, expected), found, time, script } = it;
+        let mut violation = Violation::new(recorder.time_of(time), clause, &found, expected);
+        let (script, transcript) = script.unzip();
+        violation.messages = transcript.unwrap_or_default().messages(|time| recorder.time_of(time));
+        (violation, script)
+    });
     let (violations, scripts) = of_proxies.chain(others).unzip();
     let operations = recorder.take();
     let faults = operations.iter().filter(|one| one.op.as_fault().is_some()).count();
@@ -250,6 +246,21 @@ pub(super) fn play<W: Workload>(
         left_out: statuses.left_out(),
         warnings: statuses.warnings(),
     })
+}
+
+fn between_nodes(
+    found: &highwater_proxy::Violation,
+    time_of: impl Fn(std::time::Instant) -> Time,
+) -> Violation {
+    let time = found.messages.last().map_or(Time::MAX, |(time, _)| time_of(*time));
+    let mut violation = Violation::new(time, found.clause, &found.what, BETWEEN_NODES);
+    for (time, line) in &found.messages {
+        // The proxies describe a message as `n1 -> n2: TEXT`.
+        let (ends, text) = line.split_once(": ").unwrap_or(("", line));
+        let (from, to) = ends.split_once(" -> ").unwrap_or_default();
+        violation.messages.push(Message::new(time_of(*time), from, to, text));
+    }
+    violation
 }
 
 async fn drive<W: Workload>(

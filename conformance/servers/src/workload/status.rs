@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Requirement;
 use super::left_out::{LeftOut, RECORDED, Reason, SCRIPT, SEQUENCE};
 use super::recorder::lock;
-use super::scripts::ScriptFailure;
+use super::scripts::{ScriptFailure, Transcript};
 
 /// A violation that the history does not show.
 #[derive(Debug, Clone)]
@@ -18,7 +18,7 @@ pub(super) struct Violated {
     pub(super) requirement: Requirement,
     pub(super) found: String,
     pub(super) time: std::time::Instant,
-    pub(super) script: Option<ScriptFailure>,
+    pub(super) script: Option<(ScriptFailure, Transcript)>,
 }
 
 #[derive(Debug, Default)]
@@ -161,10 +161,16 @@ impl Statuses {
         &self,
         requirement: Requirement,
         failure: ScriptFailure,
+        transcript: Transcript,
         time: std::time::Instant,
     ) {
         let found = failure.to_string();
-        lock(&self.0).violated.push(Violated { requirement, found, time, script: Some(failure) });
+        lock(&self.0).violated.push(Violated {
+            requirement,
+            found,
+            time,
+            script: Some((failure, transcript)),
+        });
     }
 
     pub(super) fn violated(&self) -> Vec<Violated> {

@@ -1,6 +1,7 @@
 //! One client's connections, and what an error says about the outcome of a request.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use super::responses::{Checked, Exchange, SAME_PARTITIONS};
 use super::{Shared, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::Pending;
+use crate::workload::scripts::TranscriptWriter;
 
 /// The timeout for connecting, and for a request that waits for nothing.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
@@ -151,6 +153,14 @@ pub(super) fn record_read<T>(
     if result.is_ok() { record(pending, result, respond) } else { pending.discard() }
 }
 
+/// A request that a client can send, and a script can keep with its response.
+pub(super) trait Sendable:
+    ApiRequest<Response: Clone + Debug + Send + 'static> + Debug + Send + 'static
+{
+}
+
+impl<R: ApiRequest<Response: Clone + Debug + Send + 'static> + Debug + Send + 'static> Sendable for R {}
+
 /// A request that is on its way.
 pub(super) struct InFlight<R> {
     response: PendingResponse<AllVersions<R>>,
@@ -158,15 +168,23 @@ pub(super) struct InFlight<R> {
     /// Those that the response must name.
     partitions: Option<Partitions>,
     version: i16,
+    transcript: Option<TranscriptWriter>,
 }
 
-impl<R: ApiRequest<Response: 'static>> InFlight<R> {
+impl<R: Sendable> InFlight<R> {
     pub(super) async fn response(self, wait: Duration) -> Result<R::Response, Failure> {
-        let response = self.response.within(wait).await.inspect_err(|_| self.on.check())?.0;
+        let (api, node) = (R::API_KEY.name(), self.on.exchange.node);
+        let response = self.response.within(wait).await.inspect_err(|_| self.on.check());
+        let response = response.map(|it| it.0).map_err(Failure::from);
+        match (&self.transcript, &response) {
+            (Some(to), Ok(it)) => to.received(node, format!("{api} response"), Some(Box::new(it.clone()))),
+            (Some(to), Err(failure)) => to.received(node, format!("no response to {api}: {failure}"), None),
+            (None, _) => {}
+        }
+        let response = response?;
         // It fails, so that no entry is taken for that of another partition.
         let difference = |asked| Partitions::of_response(&response, self.version)?.difference(asked);
         let Some(difference) = self.partitions.as_ref().and_then(difference) else { return Ok(response) };
-        let api = R::API_KEY.name();
         Err(self.on.exchange.reject(SAME_PARTITIONS, api, format!("a response to {api} that {difference}")))
     }
 }
@@ -182,6 +200,8 @@ pub(super) struct Client {
     pub(super) avoided: Option<Node>,
     /// Whether it also sends invalid requests.
     pub(super) is_script: bool,
+    /// Where a script keeps its last requests.
+    pub(super) transcript: Option<TranscriptWriter>,
     /// Whether it connects to the controller ports of nodes that are brokers too.
     is_peer: bool,
     connections: BTreeMap<Node, Arc<Checked>>,
@@ -198,6 +218,7 @@ impl Client {
             connections: BTreeMap::new(),
             avoided: None,
             is_script: false,
+            transcript: None,
             is_peer: false,
             values: 0,
             reads_committed: false,
@@ -320,7 +341,7 @@ impl Client {
     }
 
     /// Sends a request without waiting for its response.
-    pub(super) async fn send<R: ApiRequest + 'static>(
+    pub(super) async fn send<R: Sendable>(
         &mut self,
         node: Node,
         request: R,
@@ -331,11 +352,15 @@ impl Client {
         // Scripts and played peers also send requests that are refused as a whole, and compare the responses themselves.
         let is_checked = !self.is_script && !self.is_at_controller(node);
         let partitions = is_checked.then(|| Partitions::of_request(&request, version)).flatten();
-        let response = on.connection.submit(&AllVersions(request), version).await?;
-        Ok(InFlight { response, on, partitions, version })
+        let (request, transcript) = (AllVersions(request), self.transcript.clone());
+        let response = on.connection.submit(&request, version).await?;
+        if let Some(transcript) = &transcript {
+            transcript.sent(node, format!("{} v{version}", R::API_KEY.name()), Some(Box::new(request.0)));
+        }
+        Ok(InFlight { response, on, partitions, version, transcript })
     }
 
-    pub(super) async fn ask<R: ApiRequest<Response: 'static> + 'static>(
+    pub(super) async fn ask<R: Sendable>(
         &mut self,
         node: Node,
         request: R,

@@ -18,10 +18,10 @@ use highwater_wire::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest,
     TxnOffsetCommitRequest,
 };
-use highwater_wire::{ApiRequest, ErrorCode, Str};
+use highwater_wire::{ErrorCode, Str};
 use tokio::time::Instant;
 
-use super::client::{Client, Failure, TIMEOUT, check, record};
+use super::client::{Client, Failure, Sendable, TIMEOUT, check, record};
 use super::commits::{self, TRANSACTION_KEY, find_coordinator, loses_coordinator};
 use super::producers::{Batch, InTransaction, produce};
 use super::topics::Partition;
@@ -110,7 +110,7 @@ impl TxnProducer {
     }
 
     /// Sends a request until the node is not busy. `read` returns a response's error code, and fills the operation in.
-    async fn ask<R: ApiRequest<Response: 'static> + Clone + 'static>(
+    async fn ask<R: Sendable + Clone>(
         &self,
         client: &mut Client,
         node: Node,
@@ -144,7 +144,7 @@ impl TxnProducer {
         }
     }
 
-    async fn ask_coordinator<R: ApiRequest<Response: 'static> + Clone + 'static>(
+    async fn ask_coordinator<R: Sendable + Clone>(
         &mut self,
         client: &mut Client,
         request: (R, i16),

@@ -14,6 +14,7 @@ use highwater_proxy::Messages;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::Transcript;
 use crate::client::now;
 use crate::workload::own_rule::OwnRule;
 use crate::workload::recorder::lock;
@@ -133,6 +134,7 @@ pub(super) struct Progress {
     pub(super) suspects: Vec<String>,
     deadline: Option<Instant>,
     pub(super) ended_at: Option<Instant>,
+    pub(super) transcript: Transcript,
 }
 
 impl Progress {
@@ -206,6 +208,10 @@ impl Attempt {
         let end = end.await;
         self.end_deadline();
         end
+    }
+
+    pub(in crate::workload) fn transcript(&self) -> Transcript {
+        lock(&self.progress).transcript.clone()
     }
 
     /// A script that waits for a response does not notice by itself.

@@ -7,9 +7,11 @@
 //! failure that repeats is a violation, unless it is [damaged data](Attempt::same_data).
 
 mod attempt;
+mod fields;
 mod pending;
 pub(super) mod shares;
 mod stages;
+mod transcript;
 
 use std::pin::Pin;
 
@@ -23,6 +25,7 @@ pub(super) use attempt::{
 };
 pub(super) use pending::{ATTEMPTS_MAX, ScriptFailure, is_violation};
 use pending::{Pending, TOO_SLOW, Verdict, new};
+pub(super) use transcript::{Transcript, TranscriptWriter};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";
@@ -113,6 +116,7 @@ async fn judge<W: Scripted>(
         for mut script in std::mem::take(&mut all) {
             let progress = std::mem::take(&mut *lock(&script.progress));
             let time = progress.ended_at.map_or_else(highwater_net::event_time, Instant::into_std);
+            let transcript = progress.transcript.clone();
             match script.count(attempt, progress) {
                 Verdict::Undecided => all.push(script),
                 Verdict::LeftOut(reason) => statuses.record_script(&script.name, Some(reason)),
@@ -131,7 +135,7 @@ async fn judge<W: Scripted>(
                         may_hurry = false;
                     } else {
                         has_stalled |= stalls;
-                        statuses.fail_script(script.requirement, failure, time);
+                        statuses.fail_script(script.requirement, failure, transcript, time);
                     }
                 }
             }

@@ -79,6 +79,11 @@ pub(super) async fn play<W: Scripted>(
                 () = attempt.until_given_up() => Err(End::Stalled),
             };
             let has_failed = end.is_err();
+            if has_failed {
+                attempt.transcript().close()
+            } else {
+                attempt.transcript().discard()
+            }
             let mut cleanup = pin!(async move {
                 if has_failed {
                     W::clean_up(script).await;

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Cluster, FAR, PATIENCE, played_uuid};
 use crate::workload::deadline::POLL;
-use crate::workload::kafka::client::Client;
+use crate::workload::kafka::client::{Client, Sendable};
 use crate::workload::kafka::scripts::{PREFERRED, REPLICAS, Request, UNCLEAN};
 use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
 use crate::workload::scripts::{ATTEMPTS_MAX, End, PASSED_LATER, Step, is_violation, same, sorted};
@@ -647,7 +647,7 @@ impl Brokers<'_> {
         }
     }
 
-    async fn ask<R: ApiRequest<Response: 'static> + 'static>(
+    async fn ask<R: Sendable>(
         &mut self,
         step: &str,
         request: R,
@@ -658,7 +658,7 @@ impl Brokers<'_> {
         compare::<R>(step, code(&response), expected).map(|()| response)
     }
 
-    async fn send<R: ApiRequest<Response: 'static> + 'static>(&mut self, request: R) -> Step<R::Response> {
+    async fn send<R: Sendable>(&mut self, request: R) -> Step<R::Response> {
         if self.heard.elapsed() > HEARTBEAT {
             self.keep_alive().await?;
         }
@@ -666,7 +666,7 @@ impl Brokers<'_> {
     }
 
     /// Requests about topics go to the broker's port.
-    async fn call<R: ApiRequest<Response: 'static> + 'static>(&mut self, request: R) -> Step<R::Response> {
+    async fn call<R: Sendable>(&mut self, request: R) -> Step<R::Response> {
         self.asked = R::API_KEY;
         let is_admin = matches!(
             R::API_KEY,

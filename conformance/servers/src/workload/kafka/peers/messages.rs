@@ -8,12 +8,13 @@ use highwater_wire::messages::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, FetchRequest, FetchResponse, FetchSnapshotRequest,
     VoteRequest, begin_quorum_epoch, end_quorum_epoch, fetch_snapshot, vote,
 };
-use highwater_wire::{ApiRequest, ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, Uuid};
 
 use super::Cluster;
 use crate::client::FETCH_BYTES;
 use crate::probe::{METADATA_LOG, position};
 use crate::wire::METADATA_TOPIC;
+use crate::workload::kafka::client::Sendable;
 
 /// The epoch of a log's last record, and its end offset.
 pub(super) type LogEnd = (i32, i64);
@@ -66,7 +67,7 @@ impl fmt::Display for Reply {
     }
 }
 
-pub(super) trait QuorumRequest: ApiRequest<Response: 'static> + Clone + 'static {
+pub(super) trait QuorumRequest: Sendable + Clone {
     fn reply(response: Self::Response) -> Reply;
 }
 

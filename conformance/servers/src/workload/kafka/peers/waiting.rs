@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_wire::{ApiKey, ApiRequest, ErrorCode};
+use highwater_wire::{ApiKey, ErrorCode};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -10,11 +10,11 @@ use super::PATIENCE;
 use super::contents::Contents;
 use super::messages::Replica;
 use super::others::{Attempt, Miss, Others, PROMPTLY, QUIET};
-use crate::workload::kafka::client::{Failure, check};
+use crate::workload::kafka::client::{Failure, Sendable, check};
 
-pub(super) trait Change: ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static {}
+pub(super) trait Change: Sendable + Clone + Sync {}
 
-impl<R: ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static> Change for R {}
+impl<R: Sendable + Clone + Sync> Change for R {}
 
 /// Dropping it closes the connection.
 pub(super) struct Waiting {

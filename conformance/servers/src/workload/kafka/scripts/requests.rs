@@ -1,6 +1,8 @@
 //! Where each request of a script goes, and which part of its response has the result.
 
-use highwater_wire::{ApiRequest, ErrorCode, messages as m};
+use highwater_wire::{ErrorCode, messages as m};
+
+use crate::workload::kafka::client::Sendable;
 
 #[derive(Debug, Clone, Copy)]
 pub(in crate::workload::kafka) enum To {
@@ -11,9 +13,7 @@ pub(in crate::workload::kafka) enum To {
     Transaction,
 }
 
-pub(in crate::workload::kafka) trait Request:
-    ApiRequest<Response: Send + 'static> + Clone + Send + Sync + 'static
-{
+pub(in crate::workload::kafka) trait Request: Sendable + Clone + Sync {
     const TO: To;
     /// The highest version that clients send.
     const HIGHEST: i16;

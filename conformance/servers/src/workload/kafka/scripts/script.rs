@@ -85,7 +85,7 @@ pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
 
 impl Script {
     pub(super) fn new(mut client: Client, name: &str, attempt: Attempt) -> Self {
-        client.is_script = true;
+        (client.is_script, client.transcript) = (true, Some(attempt.transcript().writer()));
         let partition = Partition::new(name, 0, Uuid::default(), 0, Policy::Nothing);
         Self {
             client,
@@ -108,9 +108,9 @@ impl Script {
 
     /// A fork that connects to the controllers' listeners.
     pub(super) fn at_controllers(&mut self) -> Self {
-        let mut client = self.client.peer();
-        client.is_script = true;
-        Self { client, ..self.fork() }
+        let (mut client, mut fork) = (self.client.peer(), self.fork());
+        (client.is_script, client.transcript) = (true, fork.client.transcript.take());
+        Self { client, ..fork }
     }
 
     /// A fork with another name, and the same partition until it creates a topic.
@@ -286,7 +286,9 @@ impl Script {
         self.client.avoided = self.attempt.isolated();
         // Any request may create or move the partition.
         lock(&self.client.shared.view).polls.note_use(&self.partition.name);
-        match (node, to) {
+        // Looking the coordinator up before each request would fill the transcript.
+        let transcript = self.client.transcript.take();
+        let routed = match (node, to) {
             (Some(node), _) => Ok(node),
             (None, To::Any) => Ok(self.client.any_node()),
             (None, To::Leader) => self.partition.known_leader(&self.client).map(|(node, _)| node),
@@ -294,7 +296,9 @@ impl Script {
             (None, To::Transaction) => {
                 Box::pin(find_coordinator(&mut self.client, &self.name, TRANSACTION_KEY)).await
             }
-        }
+        };
+        self.client.transcript = transcript;
+        routed
     }
 }
 

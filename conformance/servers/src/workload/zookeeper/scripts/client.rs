@@ -18,7 +18,7 @@ use highwater_jute::{Acl, CreateMode, OpCode, Record, Request, Response, Stat};
 use tokio::time::Instant;
 
 use crate::workload::Context;
-use crate::workload::scripts::{Attempt, End, Step, same, sorted, wrong};
+use crate::workload::scripts::{Attempt, End, Step, TranscriptWriter, same, sorted, wrong};
 use crate::workload::zookeeper::codec::{PASSWORD, error_name, parse_acl};
 use crate::workload::zookeeper::connection::{Broken, Connection, Report, frame};
 use crate::workload::zookeeper::session::{read, write_request};
@@ -108,10 +108,21 @@ impl Script {
             match opened.await {
                 Ok((connection, session)) => {
                     let (attempt, root) = (self.attempt.clone(), self.root.clone());
+                    let transcript = attempt.transcript().writer();
+                    transcript.sent(node, "connect".to_owned(), Some(Box::new(request)));
+                    behind.iter().for_each(|it| {
+                        transcript.sent(node, it.op().to_string(), Some(Box::new(it.clone())))
+                    });
+                    transcript.received(
+                        node,
+                        "connect response".to_owned(),
+                        Some(Box::new(ConnectResponse::clone(&session))),
+                    );
                     return Ok(Client {
                         connection,
                         session,
                         attempt,
+                        transcript,
                         root,
                         xid: behind.len() as i32,
                         zxid: 0,
@@ -129,6 +140,7 @@ pub(super) struct Client {
     connection: Connection,
     pub(super) session: ConnectResponse,
     attempt: Attempt,
+    transcript: TranscriptWriter,
     root: String,
     /// That of the last request.
     pub(super) xid: i32,
@@ -193,7 +205,9 @@ impl Client {
             match header.xid {
                 xid::PING => {}
                 xid::NOTIFICATION if self.events.len() < 100_000 => {
-                    self.events.push((read(&mut body)?, header.zxid))
+                    let event: WatcherEvent = read(&mut body)?;
+                    self.transcript.received(self.node(), "event".to_owned(), Some(Box::new(event.clone())));
+                    self.events.push((event, header.zxid));
                 }
                 _ => return Ok((header, frame.slice_ref(body))),
             }
@@ -202,6 +216,11 @@ impl Client {
 
     /// Like [`Self::encode`], with any body.
     pub(super) fn encode_with(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+        self.transcript.sent(self.node(), op.to_string(), None);
+        self.next_frame(op, write_body)
+    }
+
+    fn next_frame(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
         let xid = match op {
             OpCode::Auth => xid::AUTH,
@@ -219,7 +238,8 @@ impl Client {
 
     /// The frame of the next request, which the caller must send.
     pub(super) fn encode(&mut self, request: &Request) -> Vec<u8> {
-        self.encode_with(request.op(), |out| request.write(out))
+        self.transcript.sent(self.node(), request.op().to_string(), Some(Box::new(request.clone())));
+        self.next_frame(request.op(), |out| request.write(out))
     }
 
     /// Like [`Self::encode`], without a body.
@@ -272,6 +292,18 @@ impl Client {
 
     async fn read_response(&mut self) -> Result<Result<Response, String>, Broken> {
         let (xid, op) = self.in_flight.pop_front().expect("a request is in flight");
+        let (result, node) = (self.response_to(xid, op).await, self.node());
+        match &result {
+            Ok(Ok(it)) => {
+                self.transcript.received(node, format!("{op} response"), Some(Box::new(it.clone())))
+            }
+            Ok(Err(error)) => self.transcript.received(node, format!("{op} response ({error})"), None),
+            Err(broken) => self.transcript.received(node, format!("no response to {op}: {broken:?}"), None),
+        }
+        result
+    }
+
+    async fn response_to(&mut self, xid: i32, op: OpCode) -> Result<Result<Response, String>, Broken> {
         let (header, body) = self.receive().await?;
         self.zxid = header.zxid;
         match header.err {

@@ -97,6 +97,8 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
     let (left, (unfinished, failures)) = (Mutex::new(share.clone()), Default::default());
     let replay = Replay { recording, advertised, placeholders, share, left, unfinished, failures };
 
+    // Many sequences are played at once, and a finding names its own.
+    s.attempt.transcript().discard();
     s.await_stage(Stage::Busy).await?;
     let end = Instant::now() + TIME * context.slowdown;
     together((0..AT_ONCE).map(|_| replay.begin_all(s.fork(), end)).collect()).await?;
