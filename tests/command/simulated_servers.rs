@@ -122,6 +122,13 @@ fn sequences_are_either_chosen_or_excluded_and_only_for_a_workload() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_brokers_give_up_a_stalled_connection() {
+    let (_, history) = run(0, "kafka", "--nodes 2 --workload-time 1s --sequence stalled-connection");
+    contains(&history, &["watch BrokerHeartbeat request", "watch Fetch request"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_ensemble_needs_its_deposed_leader() {
     let (_, history) = run(0, "zookeeper", "--nodes 3 --workload-time 1s --sequence needed-controller");
     let faults = history.lines().filter_map(|line| {

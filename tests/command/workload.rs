@@ -105,6 +105,24 @@ fn slow_exit_after_another_violation_shows_its_last_lines() {
     contains(&text(&output), &["also violates clients/recovery/2", "| worn out"]);
 }
 
+/// Our broker waits for a heartbeat's response for half of what it takes to be its session.
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_waits_too_long_on_a_stalled_connection_fails() {
+    let home = scratch("home");
+    let script = "command = '''[ {{process.roles}} = broker ] && echo broker.session.timeout.ms=12000 >> {{dir}}/server.properties
+        exec {{program}} broker {{dir}}/server.properties'''";
+    let file = REFERENCE.replace(START, script).replace("socket.timeout.ms=2000", "socket.timeout.ms=900000");
+    fs::write(home.join("mine.toml"), file).expect("a launch file");
+    let flags = "--dedicated-controllers --threads 1 --workload-time 1s --sequence stalled-connection";
+    let line = format!("conformance --target launch:mine.toml workload {flags}");
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    contains(
+        &text(&output),
+        &["clients/recovery/12", "no response to a heartbeat", "its last fetch got no response"],
+    );
+}
+
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_failing_fast_ends_a_cluster_during_its_faults() {

@@ -43,6 +43,7 @@ mod settings;
 mod settling;
 mod shutdown;
 mod stale_high_watermarks;
+mod stalled_connections;
 mod strict_offsets;
 mod support;
 mod timed_flushes;
@@ -106,6 +107,7 @@ const CREATIONS_MAX: usize = 16;
 
 const LOST_CONTROLLERS: &str = "lost-controllers";
 const PENDING_SHRINK: &str = "pending-shrink";
+const STALLED_CONNECTION: &str = "stalled-connection";
 const UNCONFIRMED_EXPANSION: &str = "unconfirmed-expansion";
 
 /// What the clients know together.
@@ -356,7 +358,7 @@ impl Workload for Kafka {
     ];
 
     const OWN_SEQUENCES: &[(&str, usize)] =
-        &[(LOST_CONTROLLERS, 2), (PENDING_SHRINK, 1), (UNCONFIRMED_EXPANSION, 2)];
+        &[(LOST_CONTROLLERS, 2), (PENDING_SHRINK, 1), (STALLED_CONNECTION, 1), (UNCONFIRMED_EXPANSION, 2)];
 
     const SURVIVES_KILL_WHILE_JOINING: bool = true;
 
@@ -488,6 +490,10 @@ impl Workload for Kafka {
                 can_kill && !nemesis.dedicated_controllers().is_empty(),
                 "a cluster with dedicated controllers that can be killed",
             ),
+            STALLED_CONNECTION => (
+                nemesis.all().len() >= 2 && nemesis.has_proxies(),
+                "a cluster of at least 2 nodes that have proxies",
+            ),
             _ => (
                 can_kill && nemesis.all().len() >= 3 && nemesis.has_proxies(),
                 "a cluster of three nodes that have proxies and can be killed",
@@ -505,6 +511,7 @@ impl Workload for Kafka {
         match name {
             LOST_CONTROLLERS => dedicated_controllers::lose_all(self, nemesis, rng).await,
             PENDING_SHRINK => isr_changes::pending_shrink(self, nemesis).await,
+            STALLED_CONNECTION => stalled_connections::run(self, nemesis, rng).await,
             UNCONFIRMED_EXPANSION => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
             _ => Err(Stop::Inconclusive(format!("the suite has no sequence {name}"))),
         }

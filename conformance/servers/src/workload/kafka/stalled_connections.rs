@@ -1,0 +1,117 @@
+//! A connection between two nodes stalls for good, while both run and could open another. Only a timeout frees its requests.
+
+use fastrand::Rng;
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_history::operation::Node;
+use tokio::time::Instant;
+
+use super::Kafka;
+use super::topics::Partition;
+use crate::workload::own_rule::OwnRule;
+use crate::workload::recorder::lock;
+use crate::workload::schedule::{FAILOVER, NO_MATCH};
+use crate::workload::{Completed, Nemesis, Requirement, Stop, Workload};
+
+const GIVES_UP: Requirement =
+    ("clients/recovery/12", "that a broker gives up a request whose response never comes, and sends another");
+
+/// A broker that is slow by chance is fenced too, so a violation takes this many failures in a row.
+const ATTEMPTS: usize = 4;
+
+pub(super) async fn run(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    rng: &mut Rng,
+) -> Result<Completed, Stop> {
+    // An older rule would take the message.
+    nemesis.release();
+    if !lock(&kafka.shared.view).has_zookeeper_controller() {
+        stall_heartbeats(kafka, nemesis, rng).await?;
+    }
+    kafka.await_health(nemesis).await?;
+    let completed = stall_fetch(kafka, nemesis, rng).await;
+    nemesis.record_release();
+    completed
+}
+
+/// Holds the next of these responses. If there is one, returns that rule, and one that waits for such a request.
+async fn stall(
+    nemesis: &mut Nemesis<'_, Op>,
+    response: &str,
+    request: &str,
+) -> Result<Option<(OwnRule, OwnRule)>, Stop> {
+    let held = nemesis.add_own_rule(&format!("hold {response}"))?;
+    if !held.matches().await {
+        return Ok(None);
+    }
+    Ok(Some((held, nemesis.add_own_rule(&format!("watch {request}"))?)))
+}
+
+async fn stall_heartbeats(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<(), Stop> {
+    let mut found = String::new();
+    for _ in 0..ATTEMPTS {
+        kafka.await_health(nemesis).await?;
+        let fenced = stall_heartbeat(kafka, nemesis, rng).await?;
+        nemesis.record_release();
+        let Some(broker) = fenced else { return Ok(()) };
+        found = format!("n{broker} got no response to a heartbeat, and sent no other before it was fenced");
+    }
+    kafka.shared.context.statuses.violate(GIVES_UP, format!("{found} ({ATTEMPTS} times in a row)"));
+    Ok(())
+}
+
+/// Returns the broker, if it has lost its session by waiting.
+async fn stall_heartbeat(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    rng: &mut Rng,
+) -> Result<Option<Node>, Stop> {
+    let (context, view) = (&kafka.shared.context, || lock(&kafka.shared.view));
+    // The heartbeats of the controller's own broker may bypass the proxies.
+    let Some(controller) = view().controller() else { return Ok(None) };
+    let Some(broker) = rng.choice(context.nodes_except(controller)) else { return Ok(None) };
+    let [response, request] =
+        ["response to", "request from"].map(|side| format!("BrokerHeartbeat {side} n{broker}"));
+    let Some((_held, next)) = stall(nemesis, &response, &request).await? else { return Ok(None) };
+    let is_fenced = || {
+        let view = view();
+        context
+            .nodes_except(broker)
+            .iter()
+            .any(|other| !view.is_silent(*other) && !view.lists(*other, broker))
+    };
+    // A slow machine also makes the session seem longer, so the broker gets a quarter of that time on top.
+    let began = Instant::now();
+    let has_waited = nemesis.wait_for(FAILOVER, async || next.has_matched() || is_fenced()).await?
+        && !nemesis.wait_for(began.elapsed() / 4, async || next.has_matched()).await?
+        && !next.has_matched();
+    Ok((has_waited && view().controller() == Some(controller)).then_some(broker))
+}
+
+async fn stall_fetch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<Completed, Stop> {
+    let view = |one: &Partition| lock(&kafka.shared.view).newest(&one.topic, one.index).cloned();
+    let candidates = kafka.partitions.iter().filter(|one| !one.is_idle()).filter_map(|one| {
+        let view = view(one)?;
+        let follower = view.replicas.iter().rfind(|node| Some(**node) != view.leader)?;
+        Some((one, view.leader?, *follower))
+    });
+    let Some((partition, leader, follower)) = rng.choice(Vec::from_iter(candidates)) else {
+        return Ok(Err("no partition has a follower".into()));
+    };
+    let about = format!("topic={} partition={}", partition.name, partition.index);
+    let response = format!("Fetch response from n{leader} to n{follower} {about}");
+    let request = format!("Fetch request from n{follower} to n{leader} {about}");
+    let Some((_held, next)) = stall(nemesis, &response, &request).await? else {
+        return Ok(Err(NO_MATCH.into()));
+    };
+    let follows =
+        || view(partition).is_some_and(|it| it.leader == Some(leader) && it.replicas.contains(&follower));
+    let has_fetched = async || match next.has_matched() {
+        true => Ok(Ok(())),
+        false if follows() => Err("its last fetch got no response, and it has sent no other".to_owned()),
+        false => Ok(Err("the partition moved while its fetch was held".into())),
+    };
+    nemesis
+        .require(GIVES_UP, &format!("n{follower} to fetch {partition} from n{leader} again"), has_fetched)
+        .await
+}
