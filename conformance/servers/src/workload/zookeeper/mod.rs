@@ -13,6 +13,7 @@ mod errors;
 mod fatal_crashes;
 mod idle_watchers;
 mod limits;
+mod numbers;
 mod peers;
 mod quorums;
 mod rejoins;

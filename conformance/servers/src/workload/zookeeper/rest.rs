@@ -6,8 +6,9 @@ use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 
 use super::connection::ask_word;
+use super::numbers::metric;
 use super::requests::{ping, sync};
-use super::scripts::{CURRENT, SESSIONS, metric};
+use super::scripts::{CURRENT, SESSIONS};
 use super::session::Session;
 use super::{Nemesis, Stop, TIMEOUT, ZooKeeper};
 
@@ -51,7 +52,7 @@ impl ZooKeeper {
             let is_at_rest = async || {
                 // A server that does not answer `mntr` is not judged.
                 let answer = ask_word(&self.context.addresses[node], "mntr").await.unwrap_or_default();
-                AT_REST.into_iter().try_for_each(|(name, most)| match metric(&answer, name) {
+                AT_REST.into_iter().try_for_each(|(name, most)| match metric(&answer, name)? {
                     Some(count) if count > most => Err(format!("`mntr` has {name} {count}")),
                     _ => Ok(()),
                 })

@@ -8,7 +8,8 @@ use highwater_conformance_suite::targets::Capability;
 use tokio::time::Instant;
 
 use super::connection::{Report, ask_word};
-use super::scripts::{CURRENT, ENFORCEMENT_SCRIPTS, SESSIONS, number};
+use super::numbers::number;
+use super::scripts::{CURRENT, ENFORCEMENT_SCRIPTS, SESSIONS};
 use super::session::Session;
 use super::{Completed, Nemesis, POLL, Stop, ZooKeeper};
 use crate::workload::scripts::run_apart;
@@ -141,7 +142,7 @@ impl ZooKeeper {
     async fn reported(&self, node: Node, settings: &[Setting]) -> Result<Vec<Option<i64>>, String> {
         match ask_word(&self.context.addresses[&node], "conf").await? {
             answer if answer.contains("not currently serving") => Err(format!("n{node} does not serve")),
-            answer => Ok(settings.iter().map(|it| number(&answer, &format!("{}=", it.0))).collect()),
+            answer => settings.iter().map(|it| Ok(number(&answer, &format!("{}=", it.0))?)).collect(),
         }
     }
 

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::client::{Client, OK, Script, create_as, delete, exists, new_session, on, reading, set};
 use super::watches::{PERSISTENT, add};
-use super::words::number;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::zookeeper::numbers::number;
 
 const SHORT_MS: i32 = 2000;
 
@@ -149,7 +149,7 @@ pub(super) async fn punctual_expiry(s: &mut Script) -> Step {
     s.begin().await?;
     let leader = s.server(true).await;
     let mut writer = s.open(leader).await?;
-    let tick = number(&s.word(writer.node(), "conf").await?, "tickTime=");
+    let tick = number(&s.word(writer.node(), "conf").await?, "tickTime=")?;
     let tick = tick.ok_or_else(|| End::Unsupported("`conf` does not tell the tick".to_owned()))?;
     let origin = Instant::now();
     let now = || origin.elapsed().as_millis() as i64;

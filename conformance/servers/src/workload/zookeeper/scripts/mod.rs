@@ -31,7 +31,6 @@ use crate::workload::scripts::{self, Attempt, Scripted, Table, table};
 use crate::workload::{Context, Nemesis, Requirement, Stop};
 use client::Script;
 pub(super) use client::{check, create_as, creation, delete, multi, set, set_acl};
-pub(super) use words::{metric, number};
 
 /// Earlier releases lack some requests, and check fewer ACLs.
 pub(super) const CURRENT: (u32, u32) = (3, 9);

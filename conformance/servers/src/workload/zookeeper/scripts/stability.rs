@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::client::{Script, exists, set};
-use super::words::number;
 use crate::workload::scripts::{End, Stage, Step, same, sleep_ms};
+use crate::workload::zookeeper::numbers::number;
 
 /// A longer `syncLimit` would hold the scripts up.
 const LIMIT_MAX_MS: u64 = 15_000;
@@ -19,12 +19,11 @@ pub(super) async fn steady_servers(s: &mut Script) -> Step {
     }
     s.begin().await?;
     let answer = s.word(nodes[0], "conf").await?;
-    let [Some(tick), Some(ticks)] =
-        ["tickTime=", "syncLimit="].map(|key| number(&answer, key).map(i64::unsigned_abs))
-    else {
+    let (Some(tick), Some(ticks)) = (number(&answer, "tickTime=")?, number(&answer, "syncLimit=")?) else {
         return Err(End::Unsupported("`conf` does not tell `syncLimit`".to_owned()));
     };
-    let limit = tick.saturating_mul(ticks);
+    let tick = tick.unsigned_abs();
+    let limit = tick.saturating_mul(ticks.unsigned_abs());
     if limit > LIMIT_MAX_MS {
         return Err(End::Unsupported(format!("`syncLimit` is longer than {LIMIT_MAX_MS} ms")));
     }

@@ -9,11 +9,16 @@ use super::client::{
 };
 use super::words::lacks;
 use crate::workload::scripts::{Stage, Step, eventually};
+use crate::workload::zookeeper::numbers::parsed;
 
 const NO_NODE: &str = "NoNode";
 
 /// Requests that can be repeated, each with its result. Then the last one's name in `cons`, and how many events they cause.
 type Requests = (Vec<(Request, &'static str)>, &'static str, i64);
+
+fn count(fields: &BTreeMap<String, String>, key: &str) -> Step<i64> {
+    parsed(key, fields.get(key).map(String::as_str))?.ok_or_else(|| lacks(key))
+}
 
 impl Script {
     /// The fields of a session's connection in `cons`, and the packets that `srvr` counts for all connections.
@@ -34,7 +39,6 @@ impl Script {
             client.gets("a request that is counted", request.clone(), result).await?;
         }
         let after = self.traffic(client).await?;
-        let count = |fields: &BTreeMap<String, String>, key: &str| fields.get(key)?.parse::<i64>().ok();
         let received = requests.len() as i64;
         let sent = received + events;
         for (key, expected) in [
@@ -43,9 +47,7 @@ impl Script {
             ("Received", received..=i64::MAX),
             ("Sent", sent..=i64::MAX),
         ] {
-            let growth =
-                count(&after, key).zip(count(&before, key)).map(|(now, then)| now.saturating_sub(then));
-            let growth = growth.ok_or_else(|| lacks(key))?;
+            let growth = count(&after, key)?.saturating_sub(count(&before, key)?);
             if !expected.contains(&growth) {
                 return Ok(Some(format!(
                     "{key} grows by {growth} with {received} requests and {events} events"
@@ -71,10 +73,9 @@ impl Script {
         {
             client.post(vec![exists("/"); 20]).await?;
             client.skip_responses().await?;
-            let count = |fields: BTreeMap<String, String>| fields.get(key)?.parse::<i64>().ok();
-            let before = count(self.traffic(client).await?).ok_or_else(|| lacks(key))?;
+            let before = count(&self.traffic(client).await?, key)?;
             self.word(client.node(), word).await?;
-            *is_reset = count(self.traffic(client).await?).is_some_and(|after| after < before);
+            *is_reset = count(&self.traffic(client).await?, key)? < before;
         }
         Ok(are_reset)
     }

@@ -9,6 +9,7 @@ use super::client::{Client, Script, create, create_as, delete, exists, multi, ne
 use super::watches::{PERSISTENT, RECURSIVE, add, of_kind};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, sorted, wrong};
 use crate::workload::zookeeper::connection::{Report, ask_word};
+use crate::workload::zookeeper::numbers::{metric, number};
 use crate::workload::zookeeper::{CONNECTIONS, LOG_DIRECTORY};
 
 const COUNTS: [&str; 5] =
@@ -16,15 +17,6 @@ const COUNTS: [&str; 5] =
 
 /// How often `mntr` is asked for a change that may follow its response.
 const POLLS: usize = 5;
-
-/// The rest of the line that begins with `key`.
-pub(in crate::workload::zookeeper) fn number(answer: &str, key: &str) -> Option<i64> {
-    answer.lines().find_map(|line| line.strip_prefix(key))?.trim().parse().ok()
-}
-
-pub(in crate::workload::zookeeper) fn metric(answer: &str, name: &str) -> Option<i64> {
-    number(answer, &format!("zk_{name}\t"))
-}
 
 /// The indented lines under a heading.
 fn under(answer: &str, heading: &str) -> Vec<String> {
@@ -40,10 +32,12 @@ impl Script {
     pub(super) async fn word(&mut self, node: Node, word: &str) -> Step<String> {
         loop {
             match ask_word(&self.context.addresses[&node], word).await {
-                Ok(answer) if answer.is_empty() || answer.contains("not in the whitelist") => {
+                Ok(answer) if answer.contains("not in the whitelist") => {
                     return Err(End::Unsupported(format!("the servers do not answer `{word:.4}`")));
                 }
-                Ok(answer) if !answer.contains("not currently serving") => return Ok(answer),
+                Ok(answer) if !answer.is_empty() && !answer.contains("not currently serving") => {
+                    return Ok(answer);
+                }
                 other => self.attempt.retry(wrong(&word[..4], &other, &"an answer")).await?,
             }
         }
@@ -51,7 +45,7 @@ impl Script {
 
     async fn counts(&mut self, node: Node) -> Step<Vec<i64>> {
         let answer = self.word(node, "mntr").await?;
-        let counts: Option<_> = COUNTS.iter().map(|name| metric(&answer, name)).collect();
+        let counts: Option<_> = COUNTS.iter().map(|name| metric(&answer, name)).collect::<Result<_, _>>()?;
         counts.ok_or_else(|| End::Unsupported("`mntr` lacks some of ZooKeeper's counts".to_owned()))
     }
 
@@ -100,8 +94,8 @@ impl Script {
         // ZooKeeper holds the root twice.
         let (nodes, node) = (i64::from(client.descendants("/").await?) + 2, client.node());
         let report = Report::of(&self.context.addresses[&node]).await.ok();
-        let served = number(&self.word(node, "srvr").await?, "Node count: ");
-        let monitored = metric(&self.word(node, "mntr").await?, COUNTS[0]);
+        let served = number(&self.word(node, "srvr").await?, "Node count: ")?;
+        let monitored = metric(&self.word(node, "mntr").await?, COUNTS[0])?;
         Ok([
             report.map(|it| it.zxid - client.zxid),
             served.map(|it| it - nodes),
@@ -135,8 +129,8 @@ pub(super) async fn monitored_counts(s: &mut Script) -> Step {
             "the state, and a leader's learners, followers and observers",
             {
                 let answer = s.word(node, "mntr").await?;
-                let counts =
-                    ["learners", "synced_followers", "synced_observers"].map(|it| metric(&answer, it));
+                let count = |name| metric(&answer, name);
+                let counts = [count("learners")?, count("synced_followers")?, count("synced_observers")?];
                 client.ok("a server that still serves", exists("/")).await?;
                 (answer.contains(&format!("zk_server_state\t{mode}")), (mode == "leader").then_some(counts))
             },
@@ -165,7 +159,7 @@ pub(super) async fn listed_sessions(s: &mut Script) -> Step {
             let watches =
                 [under(&s.word(node, "wchc").await?, &id), under(&s.word(node, "wchp").await?, &owned)];
             let znodes = under(&s.word(node, "dump").await?, &format!("{id}:"));
-            Ok((watches, znodes, has_connection(s.word(node, "cons").await?)))
+            Ok::<_, End>((watches, znodes, has_connection(s.word(node, "cons").await?)))
         };
         let expected = ([vec![absent.clone(), owned.clone()], vec![id.clone()]], vec![owned.clone()], true);
         eventually!(
@@ -196,7 +190,7 @@ pub(super) async fn reported_settings(s: &mut Script) -> Step {
         }
         for (key, value) in expected {
             // A standalone server has no role.
-            let found = number(&answer, &format!("{key}=")).unwrap_or(value);
+            let found = number(&answer, &format!("{key}="))?.unwrap_or(value);
             same(&format!("{key} in conf"), found, value)?;
         }
         let [data, log] =
