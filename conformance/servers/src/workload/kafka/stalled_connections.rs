@@ -10,7 +10,7 @@ use super::topics::Partition;
 use crate::workload::own_rule::OwnRule;
 use crate::workload::recorder::lock;
 use crate::workload::schedule::{FAILOVER, NO_MATCH};
-use crate::workload::{Completed, Nemesis, Requirement, Stop, Workload};
+use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 
 const GIVES_UP: Requirement =
     ("clients/recovery/12", "that a broker gives up a request whose response never comes, and sends another");
@@ -26,7 +26,8 @@ pub(super) async fn run(
     // An older rule would take the message.
     nemesis.release();
     if !lock(&kafka.shared.view).has_zookeeper_controller() {
-        stall_heartbeats(kafka, nemesis, rng).await?;
+        let completed = stall_heartbeats(kafka, nemesis, rng).await?;
+        kafka.shared.context.statuses.record_sequence("stalled-heartbeat", completed.err());
     }
     kafka.await_health(nemesis).await?;
     let completed = stall_fetch(kafka, nemesis, rng).await;
@@ -47,32 +48,40 @@ async fn stall(
     Ok(Some((held, nemesis.add_own_rule(&format!("watch {request}"))?)))
 }
 
-async fn stall_heartbeats(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<(), Stop> {
+async fn stall_heartbeats(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    rng: &mut Rng,
+) -> Result<Completed, Stop> {
     let mut found = String::new();
     for _ in 0..ATTEMPTS {
         kafka.await_health(nemesis).await?;
         let fenced = stall_heartbeat(kafka, nemesis, rng).await?;
         nemesis.record_release();
-        let Some(broker) = fenced else { return Ok(()) };
+        let Ok(Some(broker)) = fenced else { return Ok(fenced.map(drop)) };
         found = format!("n{broker} got no response to a heartbeat, and sent no other before it was fenced");
     }
     kafka.shared.context.statuses.violate(GIVES_UP, format!("{found} ({ATTEMPTS} times in a row)"));
-    Ok(())
+    Ok(Ok(()))
 }
 
-/// Returns the broker, if it has lost its session by waiting.
+/// Returns the broker if it has lost its session by waiting, or why that could not be told.
 async fn stall_heartbeat(
     kafka: &Kafka,
     nemesis: &mut Nemesis<'_, Op>,
     rng: &mut Rng,
-) -> Result<Option<Node>, Stop> {
+) -> Result<Result<Option<Node>, Reason>, Stop> {
     let (context, view) = (&kafka.shared.context, || lock(&kafka.shared.view));
     // The heartbeats of the controller's own broker may bypass the proxies.
-    let Some(controller) = view().controller() else { return Ok(None) };
-    let Some(broker) = rng.choice(context.nodes_except(controller)) else { return Ok(None) };
+    let controller = view().controller();
+    let Some(broker) = controller.and_then(|controller| rng.choice(context.nodes_except(controller))) else {
+        return Ok(Err("no controller is known".into()));
+    };
     let [response, request] =
         ["response to", "request from"].map(|side| format!("BrokerHeartbeat {side} n{broker}"));
-    let Some((_held, next)) = stall(nemesis, &response, &request).await? else { return Ok(None) };
+    let Some((_held, next)) = stall(nemesis, &response, &request).await? else {
+        return Ok(Err(NO_MATCH.into()));
+    };
     let is_fenced = || {
         let view = view();
         context
@@ -80,12 +89,17 @@ async fn stall_heartbeat(
             .iter()
             .any(|other| !view.is_silent(*other) && !view.lists(*other, broker))
     };
-    // A slow machine also makes the session seem longer, so the broker gets a quarter of that time on top.
     let began = Instant::now();
-    let has_waited = nemesis.wait_for(FAILOVER, async || next.has_matched() || is_fenced()).await?
-        && !nemesis.wait_for(began.elapsed() / 4, async || next.has_matched()).await?
-        && !next.has_matched();
-    Ok((has_waited && view().controller() == Some(controller)).then_some(broker))
+    if !nemesis.wait_for(FAILOVER, async || next.has_matched() || is_fenced()).await? {
+        return Ok(Err(format!("a broker's session lasts more than {FAILOVER:?}").into()));
+    }
+    // A slow machine also makes the session seem longer, so the broker gets a quarter of that time on top.
+    nemesis.wait_for(began.elapsed() / 4, async || next.has_matched()).await?;
+    Ok(match next.has_matched() {
+        true => Ok(None),
+        false if view().controller() == controller => Ok(Some(broker)),
+        false => Err("the controller changed meanwhile".into()),
+    })
 }
 
 async fn stall_fetch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<Completed, Stop> {
