@@ -394,6 +394,22 @@ fn slow_accepted_failure_of_a_script_does_not_hide_another() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_history_has_the_messages_of_servers_that_forget_their_epochs() {
+    let home = scratch("home");
+    let forgetful = "command = 'rm -rf {{data}}/version-2 {{data}}/transactions/*; exec {{program}} coordination {{dir}}/zoo.cfg'";
+    let lines = COORDINATION.lines().map(|line| if line.starts_with("command =") { forgetful } else { line });
+    fs::write(home.join("mine.toml"), Vec::from_iter(lines).join("\n")).expect("a launch file");
+    let flags = "--nodes 3 --threads 1 --workload-time 5s --sequence outage --fail-fast";
+    let line = format!("conformance --target launch:mine.toml workload {flags}");
+    command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    let history = fs::read_to_string(home.join("highwater-zookeeper-seed-1.jsonl")).expect("a history");
+    let stated = history.lines().filter(|line| !line.contains(r#""client":"#)).collect::<Vec<_>>().join("\n");
+    let printed = text(&fed(&mut command(&["history", "-"]), &stated));
+    contains(&printed, &["zab/log/1", "kill n", " → n", ": FOLLOWERINFO "]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_server_that_enforces_no_authentication_fails() {
     let printed = on_one_server("/enforce.auth/d", "--seed 1");
     contains(

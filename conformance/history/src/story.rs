@@ -7,9 +7,9 @@ use highwater_story::{Event, Lane, LaneKind, LaneView, Mark, Scene, Step, Story}
 use crate::Anomaly;
 use crate::operation::{Action, Fault, Node, Operation, Outcome, Protocol, Time};
 
-/// How many faults and elections are shown. The cut history has them all.
+/// How many faults and elections are shown. Each message takes the place of one, down to the minimum. The cut history has them all.
 const EVENTS_MAX: usize = 14;
-const EVENTS_BESIDE_MESSAGES: usize = 4;
+const EVENTS_MIN: usize = 4;
 
 /// A failure that no operation shows is drawn with this many of the requests that failed in this time before it.
 const FAILED_MAX: usize = 6;
@@ -66,7 +66,7 @@ fn shown<T: Protocol>(all: &[Operation<T>], anomaly: &Anomaly) -> Vec<usize> {
     let elections = anomaly.context.iter().copied().filter(|at| all[*at].op.election().is_some());
     let mut around: Vec<usize> = faults(all).chain(elections).filter(|at| all[*at].start <= last).collect();
     around.sort_by_cached_key(distance);
-    around.truncate(if anomaly.messages.is_empty() { EVENTS_MAX } else { EVENTS_BESIDE_MESSAGES });
+    around.truncate(EVENTS_MAX.saturating_sub(anomaly.messages.len()).max(EVENTS_MIN));
     in_order(all, around.into_iter().chain(anomaly.operations.iter().copied()))
 }
 
