@@ -73,8 +73,10 @@ impl Font {
                     break;
                 }
                 if line.is_empty() {
-                    // Split a word that is wider than the line.
-                    let cut = self.fitting(word, width).max(word.chars().next().map_or(0, char::len_utf8));
+                    // Split a word that is wider than the line, if possible between the parts of a name.
+                    let most = self.fitting(word, width).max(word.chars().next().map_or(0, char::len_utf8));
+                    let cut =
+                        word[..most].rfind(['_', '/']).filter(|at| 2 * at >= most).map_or(most, |at| at + 1);
                     lines.push(word[..cut].to_string());
                     word = &word[cut..];
                     if word.is_empty() {
@@ -142,4 +144,16 @@ fn is_wide(character: char) -> bool {
 /// Whether this is a combining or zero-width character.
 fn is_mark(character: char) -> bool {
     matches!(character, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_name_is_split_between_its_parts() {
+        let font = Font { size: 10, mono: false, bold: false };
+        assert_eq!(font.wrap("CONCURRENT_TRANSACTIONS", 100, 4), ["CONCURRENT_", "TRANSACTIONS"]);
+        assert_eq!(font.wrap("a/0123456789", 50, 4), ["a/012345", "6789"]);
+    }
 }
