@@ -9,8 +9,8 @@ use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{html, svg};
 
 use crate::arguments::HistoryArguments;
-use crate::input;
 use crate::output::{self, Exit, Failure};
+use crate::{input, replay};
 
 /// The largest history, of about five million operations.
 const BYTES_MAX: u64 = 2 << 30;
@@ -52,10 +52,10 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
         if first.violation.is_some() {
             text.push_str("the file states this violation; its operations do not show it\n");
         }
-        others
-            .iter()
-            .take(OTHERS_MAX)
-            .for_each(|other| _ = writeln!(text, "also {}: {}", other.clause, first_line(&other.found)));
+        for other in others.iter().take(OTHERS_MAX) {
+            let source = if other.violation.is_some() { ", as the file states" } else { "" };
+            let _ = writeln!(text, "also {}{source}: {}", other.clause, first_line(&other.found));
+        }
         if others.len() > OTHERS_MAX {
             let _ = writeln!(text, "and {} more, which --json lists", others.len() - OTHERS_MAX);
         }
@@ -72,15 +72,14 @@ pub(crate) fn run(arguments: &HistoryArguments) -> Result<Exit, Failure> {
 
     let sinks = [&cut, &picture, &page];
     if let Some(anomaly) = findings.anomalies.first() {
-        let mut brief = anomaly.clone();
-        brief.found = first_line(&anomaly.found).to_owned();
-        let story = history.story(&brief, &name, &format!("highwater history {}", quoted(&name)));
+        let story = history.story(anomaly, &name, &format!("highwater history {}", quoted(&name)));
+        let explanation = replay::explain_finding(&story, &anomaly.found);
         let mut lines = Vec::new();
         history.cut(anomaly).write(&mut lines).map_err(|error| Failure::usage(format!("--cut: {error}")))?;
         let contents = [
             String::from_utf8_lossy(&lines).into_owned(),
-            svg::render(&story, &Frame::default()),
-            html::render(&story),
+            svg::render_explained(&story, &explanation, &Frame::default()),
+            html::render_explained(&story, &explanation),
         ];
         sinks
             .into_iter()

@@ -10,7 +10,7 @@ use highwater_conformance_suite::suite::{self, Item, Options};
 use highwater_conformance_suite::targets::Capability;
 use highwater_model::trace::explain::Explanation;
 use highwater_model::trace::layout::Frame;
-use highwater_model::trace::{html as page, svg, text};
+use highwater_model::trace::{Story, html as page, svg, text};
 
 use crate::arguments::ReplayArguments;
 use crate::conformance::{Watch, exit, prepare};
@@ -118,9 +118,13 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
 /// What a case's story says of its failure, if it has one.
 pub(crate) fn explanation(case: &CaseReport) -> Explanation {
     let (Some(story), Some(failure)) = (&case.story, &case.failure) else { return Explanation::default() };
-    // A server's log is quoted only at the end of the story.
-    let mut explanation = Explanation::of_failure(story, first_line(&failure.found));
-    explanation.found = Some(failure.found.clone());
+    explain_finding(story, &failure.found)
+}
+
+/// A server's log is quoted only at the end of the story.
+pub(crate) fn explain_finding(story: &Story, found: &str) -> Explanation {
+    let mut explanation = Explanation::of_failure(story, first_line(found));
+    explanation.found = Some(found.to_owned());
     explanation
 }
 

@@ -353,6 +353,19 @@ fn stored_history_repeats_its_violation_and_draws_it_as_text() {
 }
 
 #[test]
+fn history_tells_stated_violations_from_those_that_it_finds() {
+    let history = r#"{"history":"kafka"}
+{"client":"p","start":1,"end":2,"outcome":"ok","op":"produce","topic":"t","partition":0,"records":[{"value":"a"}],"offset":0}
+{"client":"p","start":3,"end":4,"outcome":"ok","op":"produce","topic":"t","partition":0,"records":[{"value":"b"}],"offset":0}
+{"op":"violation","start":5,"clause":"clients/recovery/2","found":"n1 exited","expected":"no exit"}"#;
+    let run = |flags: &[&str]| text(&fed(&mut command(&[&["history", "-"], flags].concat()), history));
+    contains(&run(&[]), &["also clients/recovery/2, as the file states: n1 exited"]);
+    let report: serde_json::Value = serde_json::from_str(&run(&["--json", "-"])).expect("JSON");
+    let stated = report["anomalies"].as_array().expect("a list").iter().map(|it| it["stated"].as_bool());
+    assert_eq!(Vec::from_iter(stated), [None, Some(true)]);
+}
+
+#[test]
 fn history_that_is_empty_or_cut_off_does_not_pass() {
     for (input, code, message) in [
         ("", 2, "found no lines"),

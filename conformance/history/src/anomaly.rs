@@ -1,6 +1,6 @@
 //! What the checks find, and the macros that they are written with.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// Operations that no correct system gives together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -26,8 +26,12 @@ pub struct Anomaly {
     pub(crate) messages: Vec<crate::Message>,
     /// Its place among the violations that the history states. `None` if a check found it.
     #[doc(hidden)]
-    #[serde(skip)]
+    #[serde(rename = "stated", serialize_with = "is_some", skip_serializing_if = "Option::is_none")]
     pub violation: Option<usize>,
+}
+
+fn is_some<S: Serializer>(position: &Option<usize>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bool(position.is_some())
 }
 
 /// The result of checking a history.

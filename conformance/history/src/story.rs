@@ -308,7 +308,7 @@ pub(crate) fn tell<T: Protocol>(
         claim: format!("workload-{}", T::NAME),
         kind: "always".to_owned(),
         clause: anomaly.clause.to_owned(),
-        summary: format!("{}. Instead, {}.", anomaly.expected, anomaly.found),
+        summary: anomaly.expected.clone(),
         command: command.to_owned(),
         lanes: lanes.all(),
         start: lanes.scene(all, &faults, first),

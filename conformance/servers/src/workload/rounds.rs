@@ -315,10 +315,7 @@ impl Judge<'_> {
         (failure.seed, failure.clause) = (self.seed, anomaly.clause.to_owned());
         (failure.found, failure.expected) = (anomaly.found.clone(), anomaly.expected.clone());
         failure.operations = history.listing(anomaly);
-        // The story's summary is one sentence, without a server's log.
-        let mut brief = anomaly.clone();
-        brief.found = first_line(&anomaly.found).to_owned();
-        let story = history.story(&brief, self.name, &self.request.observer.repeat(self.seed));
+        let story = history.story(anomaly, self.name, &self.request.observer.repeat(self.seed));
         failure.story = Some(story).filter(|story| !story.steps.is_empty());
         failure
     }
