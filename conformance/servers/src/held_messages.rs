@@ -29,7 +29,7 @@ impl Holds {
     /// If the messages between the nodes have violated a clause.
     pub(crate) fn check(&self) -> Result<(), Fault> {
         let Some(violation) = self.messages.violations().into_iter().next() else { return Ok(()) };
-        let shown: Vec<String> = violation.messages.into_iter().map(|(_, message)| message).collect();
+        let shown: Vec<String> = violation.messages.iter().map(ToString::to_string).collect();
         Err(Fault::Violated(format!(
             "{}: found that {} [{}]; expected messages that keep this clause",
             violation.clause,

@@ -235,7 +235,7 @@ fn as_json(messages: &Messages, rules: &[RuleStatus]) -> Value {
         json!({"id": id.0, "rule": rule.to_string(), "matched": matched, "first": first, "held": held})
     });
     let violations = messages.violations().into_iter().map(|one| {
-        let shown: Vec<&String> = one.messages.iter().map(|(_, message)| message).collect();
+        let shown: Vec<String> = one.messages.iter().map(ToString::to_string).collect();
         json!({"clause": one.clause, "what": one.what, "messages": shown})
     });
     json!({"faults": Value::from_iter(faults), "checks": messages.checked(), "violations": Value::from_iter(violations)})

@@ -27,8 +27,10 @@ mod rule;
 #[cfg(test)]
 mod tests;
 
-pub use checks::Violation;
+pub use checks::{PassedMessage, Violation};
 pub use messages::{Held, HeldId, Messages, RuleId, RuleStatus};
+#[doc(hidden)]
+pub use protocols::names::packet_name;
 pub use rule::{Rule, RuleError};
 
 /// Locks a mutex, even if a thread has panicked while it held it.

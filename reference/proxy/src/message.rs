@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use highwater_wire::{ErrorCode, Str, Uuid};
 
+use crate::PassedMessage;
 use crate::protocols::names;
 
 /// The most parts that are kept of a message.
@@ -294,9 +295,9 @@ impl Message {
         }
     }
 
-    /// One line, such as `n1 -> n2: Vote request epoch=3`, with these of its parts.
-    pub(crate) fn describe(&self, from: Peer, to: Peer, parts: &[Fields]) -> String {
-        let mut text = format!("{from} -> {to}: {}", names::name(self.kind));
+    /// With these of its parts.
+    pub(crate) fn describe(&self, from: Peer, to: Peer, parts: &[Fields]) -> PassedMessage {
+        let mut text = names::name(self.kind);
         text.extend(self.side.map(|side| format!(" {}", side.word())));
         text += &self.common.spelled(self.kind);
         let shown: Vec<String> = parts.iter().take(PARTS_SHOWN).map(|part| part.spelled(self.kind)).collect();
@@ -304,6 +305,6 @@ impl Message {
         if parts.len() > PARTS_SHOWN {
             text += &format!("; and {} more", parts.len() - PARTS_SHOWN);
         }
-        text
+        PassedMessage { at: self.at, from: from.to_string(), to: to.to_string(), text }
     }
 }

@@ -151,7 +151,7 @@ impl Shared {
         self.change(|state| {
             let describe = |rule: &Rule| {
                 let chosen = message.parts.iter().filter(|part| rule.chooses(part, message));
-                message.describe(from, to, &chosen.cloned().collect::<Vec<_>>())
+                message.describe(from, to, &chosen.cloned().collect::<Vec<_>>()).to_string()
             };
             let node = |peer| if let Peer::Node(id) = peer { Some(id) } else { None };
             let number = |field| u64::try_from(message.parts.first()?.number(field)?).ok();

@@ -252,14 +252,10 @@ fn between_nodes(
     found: &highwater_proxy::Violation,
     time_of: impl Fn(std::time::Instant) -> Time,
 ) -> Violation {
-    let time = found.messages.last().map_or(Time::MAX, |(time, _)| time_of(*time));
+    let time = found.messages.last().map_or(Time::MAX, |last| time_of(last.at));
     let mut violation = Violation::new(time, found.clause, &found.what, BETWEEN_NODES);
-    for (time, line) in &found.messages {
-        // The proxies describe a message as `n1 -> n2: TEXT`.
-        let (ends, text) = line.split_once(": ").unwrap_or(("", line));
-        let (from, to) = ends.split_once(" -> ").unwrap_or_default();
-        violation.messages.push(Message::new(time_of(*time), from, to, text));
-    }
+    violation.messages =
+        found.messages.iter().map(|it| Message::new(time_of(it.at), &it.from, &it.to, &it.text)).collect();
     violation
 }
 

@@ -34,16 +34,36 @@ pub struct Violation {
     pub clause: &'static str,
     /// What happened.
     pub what: String,
-    /// The messages that show it, oldest first, each with the time at which it passed.
-    pub messages: Vec<(Instant, String)>,
+    /// The messages that show it, oldest first.
+    pub messages: Vec<PassedMessage>,
+}
+
+/// A message that has passed a proxy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PassedMessage {
+    /// When it passed.
+    pub at: Instant,
+    /// A node such as `n1`, or `client`.
+    pub from: String,
+    /// Likewise.
+    pub to: String,
+    /// Its kind and fields, such as `Vote request epoch=3`.
+    pub text: String,
+}
+
+impl fmt::Display for PassedMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} -> {}: {}", self.from, self.to, self.text)
+    }
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.clause, self.what)?;
-        let first = self.messages.first().map(|(at, _)| *at);
-        for (at, message) in &self.messages {
-            let after = first.map_or(Duration::ZERO, |first| at.saturating_duration_since(first));
+        let first = self.messages.first().map(|first| first.at);
+        for message in &self.messages {
+            let after = first.map_or(Duration::ZERO, |first| message.at.saturating_duration_since(first));
             write!(f, "\n  +{:.3}s {message}", after.as_secs_f64())?;
         }
         Ok(())
@@ -128,8 +148,7 @@ impl Findings {
         }
         let (what, mut shown) = failure();
         shown.sort_by_key(Seen::at);
-        let describe =
-            |seen: &Seen| (seen.at(), seen.message.describe(seen.from, seen.to, &seen.message.parts));
+        let describe = |seen: &Seen| seen.message.describe(seen.from, seen.to, &seen.message.parts);
         if !self.violations.iter().any(|other| other.what == what) {
             self.violations.push(Violation { clause, what, messages: shown.iter().map(describe).collect() });
         }

@@ -39,6 +39,11 @@ pub(crate) fn named(has_sides: bool) -> Vec<(Kind, &'static str)> {
     (1..).map(Kind::Packet).zip(PACKETS.split(' ')).chain(others).collect()
 }
 
+/// ZooKeeper's name for a type of quorum packet.
+pub fn packet_name(kind: i32) -> String {
+    name(Kind::Packet(kind))
+}
+
 pub(crate) fn name(kind: Kind) -> String {
     let has_sides = matches!(kind, Kind::Api(_) | Kind::Operation(_) | Kind::Connect);
     match (named(has_sides).into_iter().find(|(other, _)| *other == kind), kind) {

@@ -121,7 +121,7 @@ fn second_vote_in_an_epoch_is_a_violation_unless_it_is_a_pre_vote_or_from_a_new_
     assert_eq!(violation.what, "n1 voted for n3 and for n2 in epoch 5");
     assert_eq!(violation.messages.len(), 4);
     assert_eq!(
-        violation.messages[3].1,
+        violation.messages[3].to_string(),
         "n1 -> n2: Vote response client-id=app replica=2 pre-vote=no epoch=5 granted=yes"
     );
 }
