@@ -166,7 +166,7 @@ fn slow_coordination_server_that_does_not_await_its_flushes_fails() {
 fn slow_broker_that_flushes_no_directory_fails() {
     contains(
         &cluster_with_preloaded(NO_FLUSH_OF_DIRECTORIES, REFERENCE, PLAYED_PEERS),
-        &["renames that are undone: 1", "quorum-state", "kraft/vote/3"],
+        &["renames that are undone: 1", "quorum-state", "kraft/vote/3", "peer → n", ": Vote response "],
     );
 }
 
@@ -176,7 +176,13 @@ fn slow_broker_that_flushes_no_directory_fails() {
 fn slow_coordination_server_that_flushes_no_directory_fails() {
     contains(
         &cluster_with_preloaded(NO_FLUSH_OF_DIRECTORIES, COORDINATION, PLAYED_PEERS),
-        &["renames that are undone: 1", "acceptedEpoch", "zab/discovery/4"],
+        &[
+            "renames that are undone: 1",
+            "acceptedEpoch",
+            "zab/discovery/4",
+            "played-n2 → n1: ",
+            "n1 → played-n",
+        ],
     );
 }
 

@@ -488,9 +488,13 @@ fn slow_server_that_takes_damage_for_the_end_of_its_log_fails() {
 fn slow_broker_that_differs_from_a_recording_fails_at_that_step() {
     let lenient =
         "exec {{program}} broker {{dir}}/server.properties --override offset.metadata.max.bytes=9000";
-    let printed = on_one_broker(1, &scratch("home"), lenient, &[]);
+    let home = scratch("home");
+    let printed = on_one_broker(1, &home, lenient, &[]);
     let line = printed.lines().find(|line| line.contains("the script recorded-")).expect(&printed);
     contains(line, &["ErrorCode of", "of sequence", "NONE instead of OFFSET_METADATA_TOO_LARGE"]);
+    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
+    let stated = history.lines().find(|line| line.contains("the script recorded-")).expect("a violation");
+    contains(stated, &["OffsetCommit v", "CommittedMetadata=", "OffsetCommit response"]);
 }
 
 #[test]

@@ -36,6 +36,7 @@ mod shape;
 mod slow_disk;
 mod status;
 mod throttle;
+mod transcript;
 mod zookeeper;
 
 use std::collections::BTreeMap;

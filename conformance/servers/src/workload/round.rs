@@ -209,8 +209,8 @@ pub(super) fn play<W: Workload>(
         Err(Stop::Violated(requirement, found)) => {
             let has_faults = recorder.so_far().iter().any(|one| one.op.as_fault().is_some());
             statuses.leave_out_rest(requirement.0);
-            statuses
-                .violate(requirement, if has_faults { found } else { format!("before any fault, {found}") });
+            let found = if has_faults { found } else { format!("before any fault, {found}") };
+            statuses.violate_at_end(requirement, found);
         }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
         Err(Stop::Overloaded(why)) => (inconclusive, was_overloaded) = (Some(why), true),
@@ -223,10 +223,9 @@ pub(super) fn play<W: Workload>(
 
     let of_proxies = violations.iter().map(|it| (between_nodes(it, |time| recorder.time_of(time)), None));
     let others = statuses.violated().into_iter().map(|it| {
-        let Violated { requirement: (clause, expected), found, time, script } = it;
+        let Violated { requirement: (clause, expected), found, time, script, transcript } = it;
         let mut violation = Violation::new(recorder.time_of(time), clause, &found, expected);
-        let (script, transcript) = script.unzip();
-        violation.messages = transcript.unwrap_or_default().messages(|time| recorder.time_of(time));
+        violation.messages = transcript.messages(|time| recorder.time_of(time));
         (violation, script)
     });
     let (violations, scripts) = of_proxies.chain(others).unzip();

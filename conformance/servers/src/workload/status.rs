@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use super::Requirement;
 use super::left_out::{LeftOut, RECORDED, Reason, SCRIPT, SEQUENCE};
 use super::recorder::lock;
-use super::scripts::{ScriptFailure, Transcript};
+use super::scripts::ScriptFailure;
+use super::transcript::Transcript;
 
 /// A violation that the history does not show.
 #[derive(Debug, Clone)]
@@ -18,7 +19,8 @@ pub(super) struct Violated {
     pub(super) requirement: Requirement,
     pub(super) found: String,
     pub(super) time: std::time::Instant,
-    pub(super) script: Option<(ScriptFailure, Transcript)>,
+    pub(super) script: Option<ScriptFailure>,
+    pub(super) transcript: Transcript,
 }
 
 #[derive(Debug, Default)]
@@ -36,6 +38,7 @@ struct Shared {
     left_out: LeftOut,
     warnings: Vec<Anomaly>,
     violated: Vec<Violated>,
+    played_peers: Transcript,
     panic: Option<String>,
 }
 
@@ -152,11 +155,27 @@ impl Statuses {
 
     /// Notes a violation that the history does not show, and after which the round goes on.
     pub(super) fn violate(&self, requirement: Requirement, found: String) {
-        let time = highwater_net::event_time();
-        lock(&self.0).violated.push(Violated { requirement, found, time, script: None });
+        self.violate_after(Transcript::default(), requirement, found);
     }
 
-    /// The same for a script, whose attempt ended at this time.
+    /// The same for one that ends the round. If peers were being played, it gets their last messages.
+    pub(super) fn violate_at_end(&self, requirement: Requirement, found: String) {
+        let transcript = self.played_peers();
+        transcript.close();
+        self.violate_after(transcript, requirement, found);
+    }
+
+    fn violate_after(&self, transcript: Transcript, requirement: Requirement, found: String) {
+        let time = highwater_net::event_time();
+        lock(&self.0).violated.push(Violated { requirement, found, time, script: None, transcript });
+    }
+
+    /// Where played peers keep their last messages.
+    pub(super) fn played_peers(&self) -> Transcript {
+        lock(&self.0).played_peers.clone()
+    }
+
+    /// Notes the failure of a script, whose attempt ended at this time.
     pub(super) fn fail_script(
         &self,
         requirement: Requirement,
@@ -165,12 +184,7 @@ impl Statuses {
         time: std::time::Instant,
     ) {
         let found = failure.to_string();
-        lock(&self.0).violated.push(Violated {
-            requirement,
-            found,
-            time,
-            script: Some((failure, transcript)),
-        });
+        lock(&self.0).violated.push(Violated { requirement, found, time, script: Some(failure), transcript });
     }
 
     pub(super) fn violated(&self) -> Vec<Violated> {

@@ -1,7 +1,6 @@
 //! One client's connections, and what an error says about the outcome of a request.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use super::responses::{Checked, Exchange, SAME_PARTITIONS};
 use super::{Shared, errors};
 use crate::compat::AllVersions;
 use crate::workload::recorder::Pending;
-use crate::workload::scripts::TranscriptWriter;
+use crate::workload::transcript::{Body, TranscriptWriter, error_name};
 
 /// The timeout for connecting, and for a request that waits for nothing.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
@@ -94,9 +93,7 @@ impl Failure {
 impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Code(code) => {
-                f.write_str(&code.name().map_or_else(|| format!("ERROR_{}", code.0), str::to_owned))
-            }
+            Self::Code(code) => f.write_str(&error_name(*code)),
             Self::Unsupported(api) => write!(f, "the broker has no {api}"),
             Self::Unsent(why) | Self::NoResponse(why) => f.write_str(why),
         }
@@ -154,12 +151,9 @@ pub(super) fn record_read<T>(
 }
 
 /// A request that a client can send, and a script can keep with its response.
-pub(super) trait Sendable:
-    ApiRequest<Response: Clone + Debug + Send + 'static> + Debug + Send + 'static
-{
-}
+pub(super) trait Sendable: ApiRequest<Response: Clone + Body> + Body {}
 
-impl<R: ApiRequest<Response: Clone + Debug + Send + 'static> + Debug + Send + 'static> Sendable for R {}
+impl<R: ApiRequest<Response: Clone + Body> + Body> Sendable for R {}
 
 /// A request that is on its way.
 pub(super) struct InFlight<R> {
@@ -200,7 +194,7 @@ pub(super) struct Client {
     pub(super) avoided: Option<Node>,
     /// Whether it also sends invalid requests.
     pub(super) is_script: bool,
-    /// Where a script keeps its last requests.
+    /// Where a script or a played peer keeps its last requests.
     pub(super) transcript: Option<TranscriptWriter>,
     /// Whether it connects to the controller ports of nodes that are brokers too.
     is_peer: bool,
@@ -232,7 +226,8 @@ impl Client {
 
     /// A client of the nodes' controller ports.
     pub(super) fn peer(&mut self) -> Self {
-        Self { is_peer: true, ..Self::new(&self.name, &self.shared, self.rng.fork()) }
+        let transcript = self.transcript.clone();
+        Self { is_peer: true, transcript, ..Self::new(&self.name, &self.shared, self.rng.fork()) }
     }
 
     /// A value that no other write has.

@@ -14,10 +14,10 @@ use highwater_proxy::Messages;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::Transcript;
 use crate::client::now;
 use crate::workload::own_rule::OwnRule;
 use crate::workload::recorder::lock;
+use crate::workload::transcript::Transcript;
 
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -212,6 +212,11 @@ impl Attempt {
 
     pub(in crate::workload) fn transcript(&self) -> Transcript {
         lock(&self.progress).transcript.clone()
+    }
+
+    /// For a script whose parts have their own. A failure is reported with this one.
+    pub(in crate::workload) fn set_transcript(&self, transcript: Transcript) {
+        lock(&self.progress).transcript = transcript;
     }
 
     /// A script that waits for a response does not notice by itself.

@@ -7,11 +7,9 @@
 //! failure that repeats is a violation, unless it is [damaged data](Attempt::same_data).
 
 mod attempt;
-mod fields;
 mod pending;
 pub(super) mod shares;
 mod stages;
-mod transcript;
 
 use std::pin::Pin;
 
@@ -25,7 +23,6 @@ pub(super) use attempt::{
 };
 pub(super) use pending::{ATTEMPTS_MAX, ScriptFailure, is_violation};
 use pending::{Pending, TOO_SLOW, Verdict, new};
-pub(super) use transcript::{Transcript, TranscriptWriter};
 
 /// How the note about a failure that did not repeat begins, and how many of those a report shows.
 pub(super) const PASSED_LATER: &str = "passed at the next attempt: ";

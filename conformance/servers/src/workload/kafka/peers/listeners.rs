@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fmt, io};
 
 use bytes::Bytes;
+use highwater_conformance_history::operation::Node;
 use highwater_net::{TcpListener, TcpStream};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{ApiHeader, ApiHeaderError};
@@ -16,7 +17,7 @@ use highwater_wire::messages::{
     FetchSnapshotResponse, UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch,
     end_quorum_epoch, fetch_snapshot, vote,
 };
-use highwater_wire::{ApiKey, ApiRequest, EncodeError, ErrorCode, Message};
+use highwater_wire::{ApiKey, EncodeError, ErrorCode, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -24,6 +25,8 @@ use tokio::task::JoinSet;
 use super::messages::{LogEnd, Reply};
 use crate::probe::METADATA_LOG;
 use crate::wire::METADATA_TOPIC;
+use crate::workload::kafka::client::Sendable;
+use crate::workload::transcript::{self, TranscriptWriter};
 
 /// Far more than any request of the quorum, and than the connections of one node to another.
 const FRAME_MAX: u32 = 1 << 16;
@@ -113,9 +116,10 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Takes each voter's id with a host and a port. `versions` are the node's own.
+    /// Takes each voter's id and transcript with a host and a port. `versions` are the node's own.
     pub(super) fn bind(
-        ports: &[(i32, (String, u16))],
+        node: Node,
+        ports: &[(i32, TranscriptWriter, (String, u16))],
         mut versions: ApiVersionsResponse,
     ) -> io::Result<Self> {
         versions.api_keys.retain_mut(|api| {
@@ -125,9 +129,11 @@ impl Listeners {
         });
         let ((requests, received), mut tasks) = (mpsc::channel(CONNECTIONS_MAX), JoinSet::new());
         let voter_requests = Arc::new(VoterRequests::default());
-        for (id, (host, port)) in ports {
+        for (id, transcript, (host, port)) in ports {
             let voter = Voter {
                 id: *id,
+                node,
+                transcript: transcript.clone(),
                 versions: versions.clone(),
                 requests: requests.clone(),
                 voter_requests: voter_requests.clone(),
@@ -141,6 +147,9 @@ impl Listeners {
 #[derive(Clone)]
 struct Voter {
     id: i32,
+    /// The one that sends it requests.
+    node: Node,
+    transcript: TranscriptWriter,
     versions: ApiVersionsResponse,
     requests: mpsc::Sender<Received>,
     voter_requests: Arc<VoterRequests>,
@@ -192,22 +201,26 @@ impl Voter {
             decoded => decoded?,
         };
         Ok(Some(match header.api {
-            ApiKey::ApiVersions => framed::<ApiVersionsRequest>(&header, self.versions.clone())?,
+            ApiKey::ApiVersions => {
+                Frame::response::<ApiVersionsRequest>(&self.versions, header.version, header.correlation)?
+            }
             ApiKey::UpdateRaftVoter => {
                 self.voter_requests.updates.fetch_add(1, Ordering::Relaxed);
-                framed::<UpdateRaftVoterRequest>(&header, Default::default())?
+                self.note_request(&header, None);
+                self.framed::<UpdateRaftVoterRequest>(&header, Default::default())?
             }
             ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter => {
                 self.voter_requests.changes.fetch_add(1, Ordering::Relaxed);
+                self.note_request(&header, None);
                 return Ok(None);
             }
             _ => {
-                let Some((epoch, body)) = decode(&header, bytes.clone())? else { return Ok(None) };
+                let Some((epoch, body)) = self.decode(&header, bytes.clone())? else { return Ok(None) };
                 // A voter that only shares this address never votes.
                 if header.api == ApiKey::Vote
                     && ![-1, self.id].contains(&VoteRequest::decode(header.version, bytes)?.voter_id)
                 {
-                    return Ok(Some(encode(&header, &body, Reply::new(0, epoch, -1))?));
+                    return Ok(Some(self.encode(&header, &body, Reply::new(0, epoch, -1))?));
                 }
                 let (response, reply) = oneshot::channel();
                 let request = Request {
@@ -219,94 +232,115 @@ impl Voter {
                 };
                 self.requests.send(Ok(request)).await?;
                 let Ok(reply) = reply.await else { return Ok(None) };
-                encode(&header, &body, reply)?
+                self.encode(&header, &body, reply)?
             }
         }))
     }
-}
 
-/// The epoch and the body of a request to the quorum.
-fn decode(header: &ApiHeader, bytes: Bytes) -> Result<Option<(i32, Body)>, Failure> {
-    macro_rules! partition {
-        ($request:ty) => {{
-            let topics = <$request>::decode(header.version, bytes)?.topics;
-            topics.into_iter().flat_map(|it| it.partitions).next().ok_or("a request without a partition")?
-        }};
+    fn note_request(&self, header: &ApiHeader, body: Option<Box<dyn transcript::Body>>) {
+        self.transcript.received(self.node, format!("{} v{}", header.api.name(), header.version), body);
     }
-    Ok(Some(match header.api {
-        ApiKey::Vote => {
-            let it = partition!(VoteRequest);
-            (
-                it.replica_epoch,
-                Body::Vote { pre_vote: it.pre_vote, log: (it.last_offset_epoch, it.last_offset) },
-            )
-        }
-        ApiKey::BeginQuorumEpoch => (partition!(BeginQuorumEpochRequest).leader_epoch, Body::Begin),
-        ApiKey::EndQuorumEpoch => {
-            let it = partition!(EndQuorumEpochRequest);
-            let candidates = it.preferred_candidates.iter().map(|it| it.candidate_id);
-            (it.leader_epoch, Body::End { successors: candidates.chain(it.preferred_successors).collect() })
-        }
-        ApiKey::Fetch => {
-            let it = partition!(FetchRequest);
-            let log = (it.last_fetched_epoch, it.fetch_offset);
-            (it.current_leader_epoch, Body::Fetch { log, high_watermark: it.high_watermark })
-        }
-        ApiKey::FetchSnapshot => {
-            let it = partition!(FetchSnapshotRequest);
-            let snapshot = (it.snapshot_id.epoch, it.snapshot_id.end_offset);
-            (it.current_leader_epoch, Body::FetchSnapshot { snapshot, position: it.position })
-        }
-        _ => return Ok(None),
-    }))
-}
 
-fn encode(header: &ApiHeader, body: &Body, reply: Reply) -> Result<Frame, EncodeError> {
-    let (error_code, leader_epoch, leader_id) =
-        (reply.code, reply.epoch.unwrap_or(-1), reply.leader.unwrap_or(-1));
-    macro_rules! response {
+    /// The epoch and the body of a request to the quorum.
+    fn decode(&self, header: &ApiHeader, bytes: Bytes) -> Result<Option<(i32, Body)>, Failure> {
+        macro_rules! partition {
+            ($request:ty) => {{
+                let request = <$request>::decode(header.version, bytes)?;
+                self.note_request(header, Some(Box::new(request.clone())));
+                let mut partitions = request.topics.into_iter().flat_map(|it| it.partitions);
+                partitions.next().ok_or("a request without a partition")?
+            }};
+        }
+        Ok(Some(match header.api {
+            ApiKey::Vote => {
+                let it = partition!(VoteRequest);
+                (
+                    it.replica_epoch,
+                    Body::Vote { pre_vote: it.pre_vote, log: (it.last_offset_epoch, it.last_offset) },
+                )
+            }
+            ApiKey::BeginQuorumEpoch => (partition!(BeginQuorumEpochRequest).leader_epoch, Body::Begin),
+            ApiKey::EndQuorumEpoch => {
+                let it = partition!(EndQuorumEpochRequest);
+                let candidates = it.preferred_candidates.iter().map(|it| it.candidate_id);
+                (
+                    it.leader_epoch,
+                    Body::End { successors: candidates.chain(it.preferred_successors).collect() },
+                )
+            }
+            ApiKey::Fetch => {
+                let it = partition!(FetchRequest);
+                let log = (it.last_fetched_epoch, it.fetch_offset);
+                (it.current_leader_epoch, Body::Fetch { log, high_watermark: it.high_watermark })
+            }
+            ApiKey::FetchSnapshot => {
+                let it = partition!(FetchSnapshotRequest);
+                let snapshot = (it.snapshot_id.epoch, it.snapshot_id.end_offset);
+                (it.current_leader_epoch, Body::FetchSnapshot { snapshot, position: it.position })
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    fn encode(&self, header: &ApiHeader, body: &Body, reply: Reply) -> Result<Frame, EncodeError> {
+        let (error_code, leader_epoch, leader_id) =
+            (reply.code, reply.epoch.unwrap_or(-1), reply.leader.unwrap_or(-1));
+        macro_rules! response {
         ($response:ident in $api:ident $(, $field:ident: $value:expr)?) => {{
             use $api::response::{PartitionData, TopicData};
             let part = PartitionData { partition_index: 0, error_code, leader_id, leader_epoch, $($field: $value)? };
             $response { topics: vec![TopicData { topic_name: METADATA_LOG, partitions: vec![part] }], ..Default::default() }
         }};
     }
-    match *body {
-        Body::Vote { .. } => {
-            framed::<VoteRequest>(header, response!(VoteResponse in vote, vote_granted: reply.is_granted))
-        }
-        Body::Begin => framed::<BeginQuorumEpochRequest>(
-            header,
-            response!(BeginQuorumEpochResponse in begin_quorum_epoch),
-        ),
-        Body::End { .. } => {
-            framed::<EndQuorumEpochRequest>(header, response!(EndQuorumEpochResponse in end_quorum_epoch))
-        }
-        Body::Fetch { .. } => {
-            let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
-            let records = Some(reply.fetched.records.unwrap_or_default());
-            let partitions = vec![PartitionData { error_code, current_leader, records, ..reply.fetched }];
-            let responses =
-                vec![FetchableTopicResponse { topic: METADATA_LOG, topic_id: METADATA_TOPIC, partitions }];
-            framed::<FetchRequest>(header, FetchResponse { responses, ..Default::default() })
-        }
-        Body::FetchSnapshot { snapshot: (epoch, end_offset), position } => {
-            use fetch_snapshot::response::{LeaderIdAndEpoch, PartitionSnapshot, SnapshotId, TopicSnapshot};
-            let partitions = vec![PartitionSnapshot {
-                index: 0,
-                error_code,
-                snapshot_id: SnapshotId { end_offset, epoch },
-                size: reply.snapshot_bytes,
-                position,
-                unaligned_records: reply.fetched.records.unwrap_or_default(),
-                current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
-            }];
-            let topics = vec![TopicSnapshot { name: METADATA_LOG, partitions }];
-            framed::<FetchSnapshotRequest>(header, FetchSnapshotResponse { topics, ..Default::default() })
+        match *body {
+            Body::Vote { .. } => self.framed::<VoteRequest>(
+                header,
+                response!(VoteResponse in vote, vote_granted: reply.is_granted),
+            ),
+            Body::Begin => self.framed::<BeginQuorumEpochRequest>(
+                header,
+                response!(BeginQuorumEpochResponse in begin_quorum_epoch),
+            ),
+            Body::End { .. } => self.framed::<EndQuorumEpochRequest>(
+                header,
+                response!(EndQuorumEpochResponse in end_quorum_epoch),
+            ),
+            Body::Fetch { .. } => {
+                let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+                let records = Some(reply.fetched.records.unwrap_or_default());
+                let partitions = vec![PartitionData { error_code, current_leader, records, ..reply.fetched }];
+                let responses = vec![FetchableTopicResponse {
+                    topic: METADATA_LOG,
+                    topic_id: METADATA_TOPIC,
+                    partitions,
+                }];
+                self.framed::<FetchRequest>(header, FetchResponse { responses, ..Default::default() })
+            }
+            Body::FetchSnapshot { snapshot: (epoch, end_offset), position } => {
+                use fetch_snapshot::response::{
+                    LeaderIdAndEpoch, PartitionSnapshot, SnapshotId, TopicSnapshot,
+                };
+                let partitions = vec![PartitionSnapshot {
+                    index: 0,
+                    error_code,
+                    snapshot_id: SnapshotId { end_offset, epoch },
+                    size: reply.snapshot_bytes,
+                    position,
+                    unaligned_records: reply.fetched.records.unwrap_or_default(),
+                    current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
+                }];
+                let topics = vec![TopicSnapshot { name: METADATA_LOG, partitions }];
+                self.framed::<FetchSnapshotRequest>(
+                    header,
+                    FetchSnapshotResponse { topics, ..Default::default() },
+                )
+            }
         }
     }
-}
 
-fn framed<R: ApiRequest>(header: &ApiHeader, response: R::Response) -> Result<Frame, EncodeError> {
-    Frame::response::<R>(&response, header.version, header.correlation)
+    fn framed<R: Sendable>(&self, header: &ApiHeader, response: R::Response) -> Result<Frame, EncodeError> {
+        let frame = Frame::response::<R>(&response, header.version, header.correlation)?;
+        self.transcript.sent(self.node, format!("{} response", header.api.name()), Some(Box::new(response)));
+        Ok(frame)
+    }
 }

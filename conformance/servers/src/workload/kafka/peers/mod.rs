@@ -151,6 +151,7 @@ struct Peers<'a, 'n> {
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     nemesis.show("played peers");
     let mut client = kafka.client("peer");
+    client.transcript = Some(kafka.shared.context.statuses.played_peers().writer_named(&client.name));
     let record = |names: &[&str], completed: Completed| {
         let statuses = &kafka.shared.context.statuses;
         names.iter().for_each(|name| statuses.record_sequence(name, completed.clone().err()));

@@ -89,7 +89,8 @@ impl Peers<'_, '_> {
             let node = client.node_of(voter.id).unwrap_or_default();
             let proxies = self.nemesis.close_proxies(node, "controller");
             let own = self.nemesis.port(node, "controller").filter(|_| proxies.is_empty());
-            ports.extend(proxies.into_iter().chain(own).map(|port| (voter.id, port)));
+            let transcript = client.shared.context.statuses.played_peers().writer_for(node);
+            ports.extend(proxies.into_iter().chain(own).map(|port| (voter.id, transcript.clone(), port)));
         }
         let ask = async || {
             client.ask(cluster.node, api_versions(), i16::MAX, TIMEOUT).await.map_err(|it| it.to_string())
@@ -97,7 +98,7 @@ impl Peers<'_, '_> {
         let versions = self.nemesis.until("a response to ApiVersions", ask).await?;
         let mut bound = Err(std::io::ErrorKind::TimedOut.into());
         let is_bound = async || {
-            bound = Listeners::bind(&ports, versions.clone());
+            bound = Listeners::bind(cluster.node, &ports, versions.clone());
             bound.is_ok()
         };
         self.nemesis.wait_for(PROMPTLY, is_bound).await?;

@@ -5,20 +5,19 @@ use highwater_wire::messages::{
     ConsumerGroupHeartbeatRequest, FetchRequest, JoinGroupRequest, MetadataRequest,
 };
 use highwater_wire::{ApiKey, ErrorCode};
-use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 
 use super::cleanup::{COMPACT, HOUR, INTERVAL_MS};
 use super::connections::interrupted;
 use super::consumer_groups::Consumer;
-use super::frames::{frame, receive, send};
+use super::frames::frame;
 use super::groups::Member;
+use super::raw_connection::{send, unsent};
 use super::records::batch_from;
 use super::script::{HOUR_MS, LONG_MS, Script, has_taken};
 use super::transactions::Producer;
 use crate::client::now;
 use crate::features::api_versions;
-use crate::workload::kafka::client::Failure;
 use crate::workload::kafka::consumer_members::LEAVE;
 use crate::workload::kafka::settings::{AUTO_CREATION, CLEANER_BACKOFF, SESSION_SLOTS};
 use crate::workload::scripts::{End, Step, eventually, same, sleep_ms};
@@ -294,13 +293,12 @@ async fn idle_after_byte(mut s: Script) -> Step {
     let mut stream = send(&mut s, &[&request[..5]]).await?;
     sleep_ms(PAUSE_MS as u64).await;
     let resumed = Instant::now();
-    let sent = stream.write_all(&request[5..6]).await.and(stream.flush().await);
-    sent.map_err(|error| interrupted(&s, Failure::Unsent(error.to_string())))?;
+    stream.send(&request[5..6]).await.map_err(|error| unsent(&s, &error))?;
     // The byte may have come too late.
     if began.elapsed().as_millis() > (number(IDLE) - PAUSE_MS) as u128 {
         s.attempt.disturb();
     }
-    same("the response to a part of a request", receive(&mut stream, 3).await, vec![])?;
+    same("the response to a part of a request", stream.receive(3).await, vec![])?;
     has_taken("the life of a connection after its last byte", resumed, number(IDLE))
 }
 
@@ -340,7 +338,7 @@ async fn await_idle_close(mut s: Script, sent: &[u8]) -> Step {
     let (began, mut stream) = (Instant::now(), send(&mut s, &[sent]).await?);
     let step = format!("a connection that has sent {} bytes of a request", sent.len());
     s.attempt.note_wait("the end of each connection with an unfinished request".to_owned())?;
-    same(&format!("the response on {step}"), receive(&mut stream, 3).await, vec![])?;
+    same(&format!("the response on {step}"), stream.receive(3).await, vec![])?;
     has_taken(&format!("the life of {step}"), began, number(IDLE))
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_wire::messages::{DescribeTopicPartitionsRequest, FetchRequest, MetadataRequest};
 use tokio::time::timeout;
 
-use super::frames::{receive, send};
+use super::raw_connection::send;
 use super::records::{batch_counts, batch_of};
 use super::script::{LONG_MS, Script};
 use super::topics::creating;
@@ -95,8 +95,8 @@ pub(super) async fn largest_request(s: &mut Script) -> Step {
     let limit: u32 = s.drawn(REQUEST_BYTES)?;
     s.attempt.note_wait(format!("the end of a connection after a length above {REQUEST_BYTES}"))?;
     let mut stream = send(s, &[&(limit + 1).to_be_bytes()]).await?;
-    same("the response to a length above the limit", receive(&mut stream, 1).await, vec![])?;
+    same("the response to a length above the limit", stream.receive(1).await, vec![])?;
     let mut stream = send(s, &[&limit.to_be_bytes()]).await?;
-    let has_ended = timeout(Duration::from_millis(300), receive(&mut stream, 1)).await.is_ok();
+    let has_ended = timeout(Duration::from_millis(300), stream.receive(1)).await.is_ok();
     same("whether the greatest length ends a connection", has_ended, false)
 }

@@ -1,73 +1,22 @@
 //! Scripts that write their own frames: invalid ones, those of APIs that no client here has, and the last of a connection.
 
-use std::io;
-
-use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
-use highwater_net::TcpStream;
 use highwater_wire::codec::Input;
 use highwater_wire::frame::Frame;
 use highwater_wire::messages::ProduceRequest;
 use highwater_wire::{ApiKey, DecodeError, ErrorCode};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::connections::interrupted;
+use super::raw_connection::{send, send_to, unsent};
 use super::records::BY_NAME;
 use super::script::{Script, needs};
 use super::topics::UNKNOWN_BROKER;
-use crate::workload::Context;
-use crate::workload::kafka::client::Failure;
-use crate::workload::scripts::{End, Step, eventually, same, sleep_ms, wrong};
-
-/// Far more than a response to ApiVersions.
-const RESPONSE_BYTES_MAX: u32 = 1 << 16;
+use crate::workload::scripts::{End, Step, eventually, same, wrong};
 
 /// A request without a client id. `rest` begins with the header's tagged fields, if its version has them.
 pub(super) fn frame(key: i16, version: i16, correlation: i32, rest: &[u8]) -> Vec<u8> {
     let header = [&key.to_be_bytes()[..], &version.to_be_bytes(), &correlation.to_be_bytes(), &[0xff; 2]];
     let request = [&header.concat(), rest].concat();
     [&(request.len() as u32).to_be_bytes()[..], &request].concat()
-}
-
-/// The next response. It is empty if the connection ends instead.
-async fn receive_bytes(stream: &mut (impl AsyncRead + Unpin)) -> Vec<u8> {
-    let mut bytes = vec![0; stream.read_u32().await.unwrap_or(0).min(RESPONSE_BYTES_MAX) as usize];
-    if stream.read_exact(&mut bytes).await.is_err() {
-        bytes.clear();
-    }
-    bytes
-}
-
-/// The start of what [`receive_bytes`] gives, in 16-bit numbers.
-pub(super) async fn receive(stream: &mut (impl AsyncRead + Unpin), count: usize) -> Vec<i16> {
-    let bytes = receive_bytes(stream).await;
-    bytes.chunks_exact(2).take(count).map(|pair| i16::from_be_bytes([pair[0], pair[1]])).collect()
-}
-
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
-
-/// A connection on which no request has been sent.
-pub(super) async fn connect(context: &Context<Op>, node: Node) -> io::Result<Box<dyn Stream>> {
-    let address = context.addresses[&node].as_str();
-    let host = address.rsplit_once(':').map_or("", |it| it.0.trim_matches(['[', ']']));
-    Ok(Box::new(context.connector.secure(TcpStream::connect(address).await?, host).await?))
-}
-
-/// Opens a connection, and sends these pieces with pauses between them.
-pub(super) async fn send(s: &mut Script, pieces: &[&[u8]]) -> Step<Box<dyn Stream>> {
-    let (node, context) = (s.client.any_node(), &s.client.shared.context);
-    let sent = async {
-        let mut stream = connect(context, node).await?;
-        for piece in pieces {
-            stream.write_all(piece).await?;
-            stream.flush().await?;
-            sleep_ms(10).await;
-        }
-        Ok::<_, io::Error>(stream)
-    };
-    sent.await.map_err(|error| interrupted(s, Failure::Unsent(error.to_string())))
 }
 
 /// An invalid frame ends its connection, after the responses before it. ApiVersions gets an error instead.
@@ -89,8 +38,8 @@ pub(super) async fn invalid_frames(s: &mut Script) -> Step {
     for (step, bytes) in invalid {
         s.attempt.note_wait(format!("the end of a connection after {step}"))?;
         let mut stream = send(s, &[&[&valid[..], &bytes].concat()]).await?;
-        same(&format!("the response before {step}"), receive(&mut stream, 3).await, vec![0, 7, 0])?;
-        same(&format!("the response to {step}"), receive(&mut stream, 3).await, vec![])?;
+        same(&format!("the response before {step}"), stream.receive(3).await, vec![0, 7, 0])?;
+        same(&format!("the response to {step}"), stream.receive(3).await, vec![])?;
     }
 
     s.attempt.note_wait("the responses to requests in pieces".to_owned())?;
@@ -98,8 +47,8 @@ pub(super) async fn invalid_frames(s: &mut Script) -> Step {
     let mut stream = send(s, &[&both[..2], &both[2..9], &both[9..18], &both[18..28], &both[28..]]).await?;
     // The correlation id, the error, and one API with its lowest version.
     let refusal = vec![0, 6, ErrorCode::UNSUPPORTED_VERSION.0, 0, 1, versions, 0];
-    same("the response to an unknown version of ApiVersions", receive(&mut stream, 7).await, refusal)?;
-    same("the response to a known version after it", receive(&mut stream, 3).await, vec![0, 7, 0])
+    same("the response to an unknown version of ApiVersions", stream.receive(7).await, refusal)?;
+    same("the response to a known version after it", stream.receive(3).await, vec![0, 7, 0])
 }
 
 /// The correlation ids count from 1.
@@ -128,12 +77,8 @@ pub(super) async fn last_response(s: &mut Script) -> Step {
     refused.topic_data[0].partition_data[0].index = 1;
     let bytes = pipeline(s, [s.produce_one("k"), refused])?;
     s.attempt.note_wait("the end of a connection after a refused write".to_owned())?;
-    let exchange = async {
-        let mut stream = connect(&s.client.shared.context, node).await?;
-        stream.write_all(&bytes).await?;
-        Ok::<_, io::Error>([receive(&mut stream, 2).await, receive(&mut stream, 2).await])
-    };
-    let ids = exchange.await.map_err(|error| interrupted(s, Failure::Unsent(error.to_string())))?;
+    let mut stream = send_to(s, node, &[&bytes]).await?;
+    let ids = [stream.receive(2).await, stream.receive(2).await];
     same("the correlation ids before a refusal with acks=0 closes the connection", ids, [vec![0, 1], vec![]])
 }
 
@@ -143,14 +88,9 @@ pub(super) async fn last_writes(s: &mut Script) -> Step {
     let keys = Vec::from_iter((0..60).map(|key| key.to_string()));
     let bytes = pipeline(s, keys[1..].iter().map(|key| ProduceRequest { acks: 0, ..s.produce_one(key) }))?;
     s.attempt.note_wait("the end of a connection that its client has closed".to_owned())?;
-    let exchange = async {
-        let mut stream = connect(&s.client.shared.context, node).await?;
-        stream.write_all(&bytes).await?;
-        stream.shutdown().await?;
-        Ok::<_, io::Error>(receive(&mut stream, 3).await)
-    };
-    let response = exchange.await.map_err(|error| interrupted(s, Failure::Unsent(error.to_string())))?;
-    same("the response to writes with acks=0", response, vec![])?;
+    let mut stream = send_to(s, node, &[&bytes]).await?;
+    stream.shutdown().await.map_err(|error| unsent(s, &error))?;
+    same("the response to writes with acks=0", stream.receive(3).await, vec![])?;
     eventually!(s, "the records of a producer that has gone", s.keys(false).await?, keys.join(" "));
     Ok(())
 }
@@ -178,7 +118,7 @@ async fn refuse_heartbeat(
     s.attempt.note_wait(format!("{api}: no response"))?;
     let rest = [&[0, 1, 1], fields, &[0]].concat();
     let mut stream = send(s, &[&frame(key, version, 7, &rest), &frame(key, 999, 8, &rest)]).await?;
-    let response = receive_bytes(&mut stream).await;
+    let response = stream.receive_bytes().await;
     // The correlation id, no tagged fields, and no throttle time.
     let header = [0, 0, 0, 7, 0, 0, 0, 0, 0];
     same(&format!("the header of a response to {api}"), response.get(..header.len()), Some(&header[..]))?;
@@ -188,7 +128,7 @@ async fn refuse_heartbeat(
         same(&format!("the error of {api}"), code, ErrorCode::INVALID_REQUEST)?;
     }
     same(&format!("the bytes after the member id in a response to {api}"), left, fixed_bytes)?;
-    same(&format!("the response to an unknown version of {api}"), receive(&mut stream, 3).await, vec![])
+    same(&format!("the response to an unknown version of {api}"), stream.receive(3).await, vec![])
 }
 
 /// The client of a share group can read why it is refused (KIP-932).

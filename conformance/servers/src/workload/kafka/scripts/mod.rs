@@ -65,6 +65,7 @@ mod purgatory;
 mod quorum;
 mod quotas;
 mod random_consumers;
+mod raw_connection;
 mod recorded;
 mod records;
 mod releases;

@@ -15,6 +15,7 @@ use crate::workload::kafka::commits::{TRANSACTION_KEY, coordinator, find_coordin
 use crate::workload::kafka::topics::{Partition, Policy};
 use crate::workload::recorder::lock;
 use crate::workload::scripts::{Attempt, End, Stage, Step, sleep_ms, wrong};
+use crate::workload::transcript::TranscriptWriter;
 
 /// A timeout that outlasts the scripts. Only the nemesis knows how slow the machine is, so it limits all waits.
 /// It is within the default of `transaction.max.timeout.ms`.
@@ -44,6 +45,8 @@ pub(in crate::workload) struct Script {
     pub(super) version: Option<i16>,
     pub(super) node: Option<Node>,
     pub(super) attempt: Attempt,
+    /// Its client lacks it during a lookup of the coordinator.
+    pub(super) transcript: TranscriptWriter,
     /// Whether its last request was sent again after a failure that may have taken effect.
     pub(super) may_have_repeated: bool,
     /// The topics that it and its forks have created.
@@ -85,7 +88,8 @@ pub(super) fn needs(has_it: bool, what: &'static str) -> Step {
 
 impl Script {
     pub(super) fn new(mut client: Client, name: &str, attempt: Attempt) -> Self {
-        (client.is_script, client.transcript) = (true, Some(attempt.transcript().writer()));
+        let transcript = attempt.transcript().writer();
+        (client.is_script, client.transcript) = (true, Some(transcript.clone()));
         let partition = Partition::new(name, 0, Uuid::default(), 0, Policy::Nothing);
         Self {
             client,
@@ -94,6 +98,7 @@ impl Script {
             version: None,
             node: None,
             attempt,
+            transcript,
             may_have_repeated: false,
             topics: Arc::default(),
         }
@@ -108,8 +113,8 @@ impl Script {
 
     /// A fork that connects to the controllers' listeners.
     pub(super) fn at_controllers(&mut self) -> Self {
-        let (mut client, mut fork) = (self.client.peer(), self.fork());
-        (client.is_script, client.transcript) = (true, fork.client.transcript.take());
+        let (mut client, fork) = (self.client.peer(), self.fork());
+        (client.is_script, client.transcript) = (true, Some(fork.transcript.clone()));
         Self { client, ..fork }
     }
 
@@ -287,7 +292,7 @@ impl Script {
         // Any request may create or move the partition.
         lock(&self.client.shared.view).polls.note_use(&self.partition.name);
         // Looking the coordinator up before each request would fill the transcript.
-        let transcript = self.client.transcript.take();
+        self.client.transcript = None;
         let routed = match (node, to) {
             (Some(node), _) => Ok(node),
             (None, To::Any) => Ok(self.client.any_node()),
@@ -297,7 +302,7 @@ impl Script {
                 Box::pin(find_coordinator(&mut self.client, &self.name, TRANSACTION_KEY)).await
             }
         };
-        self.client.transcript = transcript;
+        self.client.transcript = Some(self.transcript.clone());
         routed
     }
 }

@@ -11,7 +11,7 @@ use highwater_wire::messages::FetchRequest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::connections::interrupted;
-use super::frames::connect;
+use super::raw_connection::connect;
 use super::records::{BY_NAME, DEBUGGING, batch_counts, batch_of};
 use super::script::{LONG_MS, Script};
 use crate::client::now;

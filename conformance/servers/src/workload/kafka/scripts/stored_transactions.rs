@@ -6,8 +6,8 @@ use highwater_wire::frame::Frame;
 use highwater_wire::messages::describe_transactions::response::TransactionState;
 
 use super::connections::interrupted;
-use super::frames::{receive, send};
 use super::internal_logs::InternalLog;
+use super::raw_connection::send;
 use super::script::{LONG_MS, Script, is_temporary, needs};
 use super::topics::{DELETE, SET};
 use super::transactions::Producer;
@@ -185,7 +185,7 @@ async fn exceed_limit_together(s: &mut Script) -> Step {
     let mut stream = send(s, &[&frames[..]]).await?;
     for _ in &all {
         // The correlation id and the throttle time come first.
-        let code = receive(&mut stream, 5).await.get(4).copied().map(ErrorCode);
+        let code = stream.receive(5).await.get(4).copied().map(ErrorCode);
         let code = code.ok_or_else(|| interrupted(s, Failure::NoResponse("it was closed".to_owned())))?;
         let fatal = (code.is_error() && !is_temporary(code)).then_some(code);
         same("a fatal error for a record that fits max.message.bytes", fatal, None)?;

@@ -140,7 +140,7 @@ impl Peers {
         let end = Instant::now() + PATIENCE;
         let mut link = loop {
             match TcpStream::connect(address(&self.ports[&SERVER][1])).await {
-                Ok(stream) => break Link::new(stream),
+                Ok(stream) => break Link::new(stream, self.transcript.writer_for(peer)),
                 Err(error) if Instant::now() > end => {
                     return Err(format!("its quorum port: {}", error.kind()));
                 }

@@ -30,6 +30,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_history::zookeeper::Op;
 use highwater_conformance_suite::targets::Capability;
@@ -39,6 +40,7 @@ use super::connection::{Broken, Connection, frame};
 use super::scripts::CURRENT;
 use super::{Nemesis, Stop, ZooKeeper};
 use crate::workload::disk::{PLAYED_ERRORS, PLAYED_RENAMES};
+use crate::workload::transcript::{Transcript, raw};
 use crate::workload::{Completed, Reason, Requirement};
 use wire::{Answers, LOOKING, PATIENCE, QUIET, Vote, greeting};
 
@@ -115,6 +117,7 @@ struct Peers {
     /// The epochs that the server may have stored. An attempt that breaks off leaves a choice.
     accepted: RangeInclusive<i64>,
     current: RangeInclusive<i64>,
+    transcript: Transcript,
 }
 
 pub(super) async fn run(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
@@ -149,6 +152,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         members: 1_i32.to_be_bytes().into(),
         accepted: 0..=i32::MAX.into(),
         current: 0..=i32::MAX.into(),
+        transcript: workload.context.statuses.played_peers(),
     };
     nemesis.kill(&nemesis.others(SERVER))?;
     let (host, port) = &peers.ports[&LEADER][1];
@@ -386,6 +390,7 @@ impl Peers {
                 vote.write(out);
                 out.extend(&self.members);
             });
+            self.transcript.writer_for(peer).sent(SERVER, vote.text(), Some(Box::new(vote)));
             connection.send(&bytes, deadline).await.map_err(failed)?;
             self.connections.insert(peer, connection);
         }
@@ -398,13 +403,24 @@ impl Peers {
         self.notify(&[self.asker], vote).await
     }
 
+    /// The next frame on the asker's connection.
+    async fn receive(&self, connection: &mut Connection, deadline: Instant) -> Result<Bytes, Broken> {
+        let (frame, transcript) =
+            (connection.receive(deadline).await?, self.transcript.writer_for(self.asker));
+        match Vote::read(&frame) {
+            Some((vote, _)) => transcript.received(SERVER, vote.text(), Some(Box::new(vote))),
+            None => transcript.received(SERVER, "bytes".to_owned(), raw(&frame)),
+        }
+        Ok(frame)
+    }
+
     /// The server's latest notification. In any state it answers a vote from an earlier round.
     async fn ask(&mut self) -> Played<Vote> {
         self.notify_round(0).await?;
         let mut connection = self.connections.remove(&self.asker).expect("it has just sent a vote");
         let (mut latest, mut wait) = (None, PATIENCE);
         loop {
-            match connection.receive(Instant::now() + wait).await {
+            match self.receive(&mut connection, Instant::now() + wait).await {
                 Ok(frame) => (latest, wait) = (Some(frame), LATER_ANSWER),
                 Err(Broken::TimedOut) => break,
                 Err(broken) => return Err(failed(broken)),

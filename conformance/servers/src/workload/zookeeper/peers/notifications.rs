@@ -9,6 +9,7 @@ use super::{
     frame, what,
 };
 use crate::workload::Requirement;
+use crate::workload::transcript::raw;
 
 const ANNOUNCES: Requirement =
     ("zab/vote/4", "that a server notifies the voters when it adopts a later round");
@@ -34,7 +35,7 @@ impl Peers {
         let mut connection = self.connections.remove(&self.asker).expect("the asker has connected");
         let end = Instant::now() + PATIENCE;
         while Instant::now() < end {
-            let frame = match connection.receive(end).await {
+            let frame = match self.receive(&mut connection, end).await {
                 Err(Broken::TimedOut) => break,
                 received => received.map_err(failed)?,
             };
@@ -69,6 +70,7 @@ impl Peers {
         for (step, bytes) in greetings.iter().chain(&greetings) {
             let end = Instant::now() + PATIENCE;
             let mut connection = Connection::open(SERVER, &server, end).await.map_err(failed)?;
+            self.transcript.writer_for(self.asker).sent(SERVER, (*step).to_owned(), raw(bytes));
             connection.send(bytes, end).await.map_err(failed)?;
             replaced.extend(self.connections.insert(self.asker, connection));
             self.hear(step, own).await?;
@@ -89,6 +91,7 @@ impl Peers {
         let (mut whole, mut bytes) = (Vec::new(), Vec::new());
         later.write(&mut whole);
         frame(&mut bytes, |out| out.extend(&whole[..TOO_SHORT]));
+        self.transcript.writer_for(self.asker).sent(SERVER, "a short notification".to_owned(), raw(&bytes));
         let connection = self.connections.get_mut(&self.asker).expect("it has just sent a vote");
         for part in [&bytes[..2], &bytes[2..9], &bytes[9..]] {
             connection.send(part, Instant::now() + PATIENCE).await.map_err(failed)?;

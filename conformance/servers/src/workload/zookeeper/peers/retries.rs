@@ -76,14 +76,13 @@ impl Peers {
         if !self.connections.contains_key(&self.asker) {
             self.ask().await?;
         }
-        let connection = self.connections.get_mut(&self.asker).expect("it has been answered");
-        match connection.receive(Instant::now() + PATIENCE).await {
+        let mut connection = self.connections.remove(&self.asker).expect("it has been answered");
+        let heard = match self.receive(&mut connection, Instant::now() + PATIENCE).await {
             Ok(_) => Ok(()),
             Err(Broken::TimedOut) => Err("no notification came".to_owned()),
-            Err(broken) => {
-                self.connections.remove(&self.asker);
-                Err(failed(broken))
-            }
-        }
+            Err(broken) => return Err(failed(broken)),
+        };
+        self.connections.insert(self.asker, connection);
+        heard
     }
 }

@@ -94,7 +94,10 @@ impl Peers {
         if self.ask().await? != following {
             self.expect(step, following).await?;
         }
-        let mut link = Link::new(accepted.map_err(|_| "it did not connect to its leader")?);
+        let mut link = Link::new(
+            accepted.map_err(|_| "it did not connect to its leader")?,
+            self.transcript.writer_for(LEADER),
+        );
         let (zxid, info) = link.expect("FOLLOWERINFO", packet::FOLLOWER_INFO).await?;
         let info = LearnerInfo::read(&mut &info[..]).map_err(|error| format!("its FOLLOWERINFO: {error}"))?;
         same(

@@ -11,8 +11,12 @@ use highwater_jute::quorum::{QuorumPacket, packet};
 use highwater_jute::snapshot::{AclEntry, NodeRecord, SessionTimeout};
 use highwater_jute::{Record, encode};
 use highwater_net::{TcpListener, TcpStream};
+use highwater_proxy::packet_name;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::SERVER;
+use crate::workload::transcript::{CLOSES, TranscriptWriter, raw};
 
 /// How long a server may take over a packet before the attempt is given up.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
@@ -51,6 +55,18 @@ impl Vote {
         let state = fixed.get_i32();
         let [leader, zxid, round, epoch] = std::array::from_fn(|_| fixed.get_i64());
         Some((Self { state, leader, zxid, round, epoch }, rest))
+    }
+
+    /// What a diagram says of it.
+    pub(super) fn text(&self) -> String {
+        let state = match self.state {
+            LOOKING => "LOOKING".to_owned(),
+            FOLLOWING => "FOLLOWING".to_owned(),
+            LEADING => "LEADING".to_owned(),
+            OBSERVING => "OBSERVING".to_owned(),
+            other => format!("state {other}"),
+        };
+        format!("notification ({state}, for n{} in round {})", self.leader, self.round)
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
@@ -113,7 +129,40 @@ pub(super) fn snapshot(
 pub(super) type Packet = (i32, i64, Vec<u8>);
 
 /// A connection between a leader and a learner.
-pub(super) struct Link(BufReader<TcpStream>);
+pub(super) struct Link {
+    stream: BufReader<TcpStream>,
+    transcript: TranscriptWriter,
+    /// Whether the next bytes that it sends belong to a snapshot.
+    is_in_snapshot: bool,
+}
+
+fn packet_text(kind: i32, zxid: i64) -> String {
+    format!("{} {zxid:#x}", packet_name(kind))
+}
+
+fn snapshot_text(bytes: usize) -> String {
+    format!("{bytes} bytes of a snapshot")
+}
+
+/// Notes the packets and snapshots in these bytes. Returns whether they end within a snapshot.
+fn note_sent(transcript: &TranscriptWriter, mut bytes: &[u8], mut is_in_snapshot: bool) -> bool {
+    while !bytes.is_empty() {
+        let rest = bytes;
+        if is_in_snapshot {
+            let length = bytes.windows(SIGNATURE.len()).rposition(|it| it == SIGNATURE);
+            transcript.sent(SERVER, snapshot_text(length.unwrap_or(bytes.len())), None);
+            bytes = length.map_or(&[], |length| &bytes[length + SIGNATURE.len()..]);
+            is_in_snapshot = length.is_none();
+        } else if let Ok(QuorumPacket { kind, zxid, data, .. }) = QuorumPacket::read(&mut bytes) {
+            transcript.sent(SERVER, packet_text(kind, zxid), raw(&data.unwrap_or_default()));
+            is_in_snapshot = kind == packet::SNAP;
+        } else {
+            transcript.sent(SERVER, "bytes".to_owned(), raw(rest));
+            break;
+        }
+    }
+    is_in_snapshot
+}
 
 /// What a played learner responds to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -123,10 +172,10 @@ pub(super) enum Answers {
 }
 
 impl Link {
-    pub(super) fn new(stream: TcpStream) -> Self {
+    pub(super) fn new(stream: TcpStream, transcript: TranscriptWriter) -> Self {
         // Otherwise packets that are sent apart may arrive together.
         drop(stream.set_nodelay(true));
-        Self(BufReader::with_capacity(64 << 10, stream))
+        Self { stream: BufReader::with_capacity(64 << 10, stream), transcript, is_in_snapshot: false }
     }
 
     pub(super) async fn send(&mut self, kind: i32, zxid: i64, data: Option<Vec<u8>>) -> Result<(), String> {
@@ -136,14 +185,23 @@ impl Link {
     }
 
     pub(super) async fn send_bytes(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.0.write_all(bytes).await.map_err(|error| format!("a quorum connection failed: {}", error.kind()))
+        self.is_in_snapshot = note_sent(&self.transcript, bytes, self.is_in_snapshot);
+        self.write(bytes).await
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.stream
+            .write_all(bytes)
+            .await
+            .map_err(|error| format!("a quorum connection failed: {}", error.kind()))
     }
 
     /// Lets the bytes arrive in pieces of this size, as TCP may.
     pub(super) async fn send_in_pieces(&mut self, bytes: &[u8], size: usize) -> Result<(), String> {
+        self.is_in_snapshot = note_sent(&self.transcript, bytes, self.is_in_snapshot);
         for piece in bytes.chunks(size) {
             sleep(Duration::from_millis(1)).await;
-            self.send_bytes(piece).await?;
+            self.write(piece).await?;
         }
         Ok(())
     }
@@ -154,16 +212,16 @@ impl Link {
     }
 
     async fn read_buffer(&mut self) -> io::Result<Vec<u8>> {
-        let mut data = vec![0; usize::try_from(self.0.read_i32().await?).unwrap_or(0).min(DATA_MAX)];
-        self.0.read_exact(&mut data).await?;
+        let mut data = vec![0; usize::try_from(self.stream.read_i32().await?).unwrap_or(0).min(DATA_MAX)];
+        self.stream.read_exact(&mut data).await?;
         Ok(data)
     }
 
     async fn read(&mut self) -> io::Result<(i32, i64, Vec<u8>)> {
-        let (kind, zxid) = (self.0.read_i32().await?, self.0.read_i64().await?);
+        let (kind, zxid) = (self.stream.read_i32().await?, self.stream.read_i64().await?);
         let data = self.read_buffer().await?;
         // A client's request has identities, each with a scheme and an id.
-        for _ in 0..self.0.read_i32().await?.saturating_mul(2) {
+        for _ in 0..self.stream.read_i32().await?.saturating_mul(2) {
             self.read_buffer().await?;
         }
         Ok((kind, zxid, data))
@@ -172,21 +230,28 @@ impl Link {
     /// The next packet's kind, zxid and data, or `None` if the connection ends.
     pub(super) async fn receive(&mut self) -> Result<Option<Packet>, String> {
         let read = timeout(PATIENCE, self.read()).await;
-        read.map(Result::ok).map_err(|_| "no quorum packet came, and the connection stayed open".to_owned())
+        let packet = read.map_err(|_| "no quorum packet came, and the connection stayed open")?.ok();
+        match &packet {
+            Some((kind, zxid, data)) => {
+                self.transcript.received(SERVER, packet_text(*kind, *zxid), raw(data))
+            }
+            None => self.transcript.received(SERVER, CLOSES.to_owned(), None),
+        }
+        Ok(packet)
     }
 
     /// The zxid and data of the next packet, which must be of this kind.
     pub(super) async fn expect(&mut self, name: &str, kind: i32) -> Result<(i64, Vec<u8>), String> {
         match self.receive().await? {
             Some((found, zxid, data)) if found == kind => Ok((zxid, data)),
-            Some((found, ..)) => Err(format!("a packet of kind {found} came instead of {name}")),
+            Some((found, ..)) => Err(format!("{} came instead of {name}", packet_name(found))),
             None => Err(format!("the connection ended before {name}")),
         }
     }
 
     /// Whether nothing arrives for a while.
     pub(super) async fn is_quiet(&mut self) -> bool {
-        timeout(QUIET, self.0.fill_buf()).await.is_err()
+        timeout(QUIET, self.stream.fill_buf()).await.is_err()
     }
 
     /// Passes over other packets, and over those before this zxid. Returns the packet's zxid.
@@ -226,7 +291,7 @@ impl Link {
     /// Answers the leader for this long. Returns the last zxid that was committed meanwhile.
     pub(super) async fn follow(&mut self, time: Duration, answers: Answers) -> Result<Option<i64>, String> {
         let (end, mut committed) = (Instant::now() + time, None);
-        while Instant::now() < end && timeout_at(end, self.0.fill_buf()).await.is_ok() {
+        while Instant::now() < end && timeout_at(end, self.stream.fill_buf()).await.is_ok() {
             match self.receive().await?.ok_or("the leader ended a connection")? {
                 (packet::PING, zxid, _) => self.send(packet::PING, zxid, Some(Vec::new())).await?,
                 (packet::PROPOSAL, zxid, _) if answers == Answers::PingsAndProposals => {
@@ -243,21 +308,49 @@ impl Link {
     pub(super) async fn read_snapshot(&mut self) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::new();
         loop {
-            let Ok(Ok(more @ [_, ..])) = timeout(PATIENCE, self.0.fill_buf()).await else {
+            let Ok(Ok(more @ [_, ..])) = timeout(PATIENCE, self.stream.fill_buf()).await else {
                 return Err(format!("a snapshot broke off after {} bytes", bytes.len()));
             };
             let earlier = bytes.len();
             bytes.extend_from_slice(more);
             let from = earlier.saturating_sub(SIGNATURE.len());
             if let Some(place) = bytes[from..].windows(SIGNATURE.len()).position(|it| it == SIGNATURE) {
-                self.0.consume(from + place + SIGNATURE.len() - earlier);
+                self.stream.consume(from + place + SIGNATURE.len() - earlier);
                 bytes.truncate(from + place);
+                self.transcript.received(SERVER, snapshot_text(bytes.len()), None);
                 return Ok(bytes);
             }
-            self.0.consume(bytes.len() - earlier);
+            self.stream.consume(bytes.len() - earlier);
             if bytes.len() > SNAPSHOT_MAX {
                 return Err(format!("a snapshot has more than {SNAPSHOT_MAX} bytes"));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::transcript::Transcript;
+    use crate::workload::transcript::tests::lines;
+
+    #[test]
+    fn sent_bytes_are_listed_as_packets_and_snapshots() {
+        let (transcript, mut first, mut second) = (Transcript::default(), Vec::new(), vec![0; 40]);
+        write_packet(&mut first, packet::SNAP, 1 << 32, None);
+        first.extend([0; 30]);
+        second.extend(SIGNATURE);
+        write_packet(&mut second, packet::NEW_LEADER, 2 << 32, Some(vec![7]));
+        second.push(9);
+        let writer = transcript.writer_for(2);
+        assert!(!note_sent(&writer, &second, note_sent(&writer, &first, false)));
+        let expected = [
+            "SNAP 0x100000000",
+            "30 bytes of a snapshot",
+            "40 bytes of a snapshot",
+            "NEWLEADER 0x200000000 length=1 hex=\"07\"",
+            "bytes length=1 hex=\"09\"",
+        ];
+        assert_eq!(lines(&transcript), expected.map(|text| format!("played-n2 → n1: {text}")));
     }
 }

@@ -18,7 +18,8 @@ use highwater_jute::{Acl, CreateMode, OpCode, Record, Request, Response, Stat};
 use tokio::time::Instant;
 
 use crate::workload::Context;
-use crate::workload::scripts::{Attempt, End, Step, TranscriptWriter, same, sorted, wrong};
+use crate::workload::scripts::{Attempt, End, Step, same, sorted, wrong};
+use crate::workload::transcript::TranscriptWriter;
 use crate::workload::zookeeper::codec::{PASSWORD, error_name, parse_acl};
 use crate::workload::zookeeper::connection::{Broken, Connection, Report, frame};
 use crate::workload::zookeeper::session::{read, write_request};

@@ -21,7 +21,8 @@ use crate::workload::Reason;
 use crate::workload::kafka::settings::CONSUMER_SESSION;
 use crate::workload::recorder::lock;
 use crate::workload::scripts::shares::{SHARES, share_of};
-use crate::workload::scripts::{End, PASSED_LATER, Stage, Step, together};
+use crate::workload::scripts::{Attempt, End, PASSED_LATER, Stage, Step, together};
+use crate::workload::transcript::Transcript;
 use placeholders::Placeholders;
 use player::{Pace, Player};
 use recording::{Recording, Sequence};
@@ -71,7 +72,7 @@ struct Replay {
     /// Those that go on after the restart.
     unfinished: Mutex<Vec<(usize, Player)>>,
     /// The one that began first is reported, so that each attempt reports the same.
-    failures: Mutex<BTreeMap<usize, End>>,
+    failures: Mutex<BTreeMap<usize, (End, Transcript)>>,
 }
 
 async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, usize)]) -> Step {
@@ -97,16 +98,16 @@ async fn replay(s: &mut Script, recording: &'static Recording, topics: &[(&str, 
     let (left, (unfinished, failures)) = (Mutex::new(share.clone()), Default::default());
     let replay = Replay { recording, advertised, placeholders, share, left, unfinished, failures };
 
-    // Many sequences are played at once, and a finding names its own.
+    // A failure is shown with the messages of its sequence alone.
     s.attempt.transcript().discard();
     s.await_stage(Stage::Busy).await?;
     let end = Instant::now() + TIME * context.slowdown;
     together((0..AT_ONCE).map(|_| replay.begin_all(s.fork(), end)).collect()).await?;
-    replay.first_failure()?;
+    replay.first_failure(&s.attempt)?;
     s.await_stage(Stage::Restarted).await?;
     let unfinished = std::mem::take(&mut *lock(&replay.unfinished));
     together(unfinished.into_iter().map(|(index, player)| replay.resume(index, player)).collect()).await?;
-    replay.first_failure()?;
+    replay.first_failure(&s.attempt)?;
     let is_played = |name: &String| {
         statuses.has_replayed(name)
             || context.shares.as_ref().is_some_and(|it| it.is_taken_by_other(context.seed, name))
@@ -121,9 +122,12 @@ fn share(seed: u64, count: usize) -> Vec<usize> {
 }
 
 impl Replay {
-    fn first_failure(&self) -> Step {
+    fn first_failure(&self, attempt: &Attempt) -> Step {
         let mut failures = lock(&self.failures);
-        self.share.iter().rev().find_map(|index| failures.remove(index)).map_or(Ok(()), Err)
+        let first = self.share.iter().rev().find_map(|index| failures.remove(index));
+        let Some((end, transcript)) = first else { return Ok(()) };
+        attempt.set_transcript(transcript);
+        Err(end)
     }
 
     fn next(&self, end: Instant) -> Option<usize> {
@@ -146,7 +150,7 @@ impl Replay {
                     lock(&self.unfinished).push((index, player));
                 }
                 Ok(player) => self.pass(index, player).await,
-                Err(end) => drop(lock(&self.failures).insert(index, end)),
+                Err(failure) => drop(lock(&self.failures).insert(index, failure)),
             }
         }
         Ok(())
@@ -164,14 +168,14 @@ impl Replay {
     }
 
     /// Plays a sequence up to the restart.
-    async fn begin(&self, s: &mut Script, sequence: &Sequence) -> Step<Player> {
-        let mut last = End::Stalled;
+    async fn begin(&self, s: &mut Script, sequence: &Sequence) -> Result<Player, (End, Transcript)> {
+        let mut last = (End::Stalled, Transcript::default());
         for (run, pace) in PACES.into_iter().enumerate() {
             let script = Script { topics: Arc::default(), ..s.other(&format!("{}-{run}", sequence.seed)) };
             let mut player = Player::new(script, &self.recording.layouts, self.placeholders.clone());
             match player.play(sequence, 0..sequence.restart, pace).await {
                 Ok(()) => {
-                    if let End::Wrong { step, found } = last {
+                    if let End::Wrong { step, found } = last.0 {
                         let note = format!(
                             "{PASSED_LATER}in the recording of {}, {step}: {found}",
                             self.recording.subject
@@ -180,7 +184,7 @@ impl Replay {
                     }
                     return Ok(player);
                 }
-                Err(end) => last = end,
+                Err(end) => last = (end, player.transcript),
             }
             player.script.delete_own_topics().await;
         }
@@ -193,7 +197,7 @@ impl Replay {
         let pace = PACES[1 + usize::from(player.script.attempt.is_repeated())];
         match player.play(&sequence, sequence.restart..sequence.steps.len(), pace).await {
             Ok(()) => self.pass(index, player).await,
-            Err(end) => drop(lock(&self.failures).insert(index, end)),
+            Err(end) => drop(lock(&self.failures).insert(index, (end, player.transcript))),
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_conformance_history::operation::Node;
 use highwater_wire::ErrorCode;
 use serde_json::Value;
@@ -15,11 +16,12 @@ use tokio::time::{sleep, timeout};
 use super::layout::{Coded, Layouts};
 use super::placeholders::Placeholders;
 use super::recording::{Exchange, Receiver, Sequence};
-use crate::workload::kafka::scripts::frames::{Stream, connect};
+use crate::workload::kafka::scripts::raw_connection::{Stream, connect};
 use crate::workload::kafka::scripts::requests::To;
 use crate::workload::kafka::scripts::script::Script;
 use crate::workload::recorder::lock;
 use crate::workload::scripts::{End, Step, wrong};
+use crate::workload::transcript::{Json, Transcript, raw};
 
 /// No recorded response is nearly as large.
 const RESPONSE_BYTES_MAX: u32 = 1 << 20;
@@ -43,6 +45,8 @@ type Connection = (Node, Socket);
 
 pub(super) struct Player {
     pub(super) script: Script,
+    /// Many sequences are played at once, so each has its own.
+    pub(super) transcript: Transcript,
     layouts: &'static Layouts,
     placeholders: Placeholders,
     broker: Node,
@@ -59,7 +63,9 @@ impl Player {
         placeholders.own = script.name.to_string();
         placeholders.variables.push(("$broker".to_owned(), script.client.shared.context.ids[&broker].into()));
         let (coordinators, idle, waiting) = Default::default();
-        Self { script, layouts, placeholders, broker, coordinators, idle, waiting }
+        let transcript = Transcript::default();
+        script.transcript = transcript.writer();
+        Self { script, transcript, layouts, placeholders, broker, coordinators, idle, waiting }
     }
 
     /// Closes its connections afterwards.
@@ -70,6 +76,9 @@ impl Player {
             if result.is_err() {
                 break;
             }
+        }
+        if result.is_err() {
+            self.transcript.close();
         }
         (self.coordinators, self.idle, self.waiting) = Default::default();
         self.script.disconnect();
@@ -134,6 +143,8 @@ impl Player {
                 .write_all(&self.layouts.request(&step.api, step.version, number as i32, &request)?)
                 .await?;
             stream.flush().await?;
+            let text = format!("{} v{}", step.api, step.version);
+            self.script.transcript.sent(node, text, Some(Box::new(Json(request))));
             self.waiting.insert(number, (node, stream));
         }
         let (Some(expected), number) = (&step.response, step.answers.unwrap_or(number)) else {
@@ -147,7 +158,10 @@ impl Player {
         }
         let mut frame = vec![0; size as usize];
         stream.read_exact(&mut frame).await?;
-        let found = self.layouts.response(&step.api, step.version, number as i32, frame.into());
+        let frame = Bytes::from(frame);
+        let found = self.layouts.response(&step.api, step.version, number as i32, frame.clone());
+        let body = found.as_ref().map_or_else(|_| raw(&frame), |it| Some(Box::new(Json(it.clone()))));
+        self.script.transcript.received(node, format!("{} response", step.api), body);
         let found = found.map_err(|error| format!("a response that cannot be read: {error}"))?;
         self.idle.entry(node).or_insert(stream);
         if step.api == "CreateTopics" && step.request.as_ref().is_some_and(|it| it["validateOnly"] != true) {

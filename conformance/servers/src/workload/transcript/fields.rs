@@ -1,8 +1,11 @@
 //! The fields of a request or response on one line. They are read from its `Debug` form, which every message of both protocols has.
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 
 use highwater_wire::ErrorCode;
+use serde_json::Value;
+
+use super::Body;
 
 /// How much of a list, of a string and of the whole is shown.
 const ELEMENTS_MAX: usize = 4;
@@ -14,6 +17,43 @@ const EMPTY: [&str; 7] = ["None", "false", "-1", "\"\"", "[]", "{}", "0 bytes"];
 
 /// ZooKeeper's fields whose lists of numbers are bytes.
 const BYTES: [&str; 3] = ["data", "password", "auth"];
+
+/// The start of bytes that are not decoded.
+pub(in crate::workload) fn raw(bytes: &[u8]) -> Option<Box<dyn Body>> {
+    #[derive(Debug, PartialEq)]
+    struct Raw {
+        length: usize,
+        hex: String,
+    }
+    let hex = hex::encode(&bytes[..bytes.len().min(STRING_MAX / 2 + 1)]);
+    (!bytes.is_empty()).then(|| Box::new(Raw { length: bytes.len(), hex }) as Box<dyn Body>)
+}
+
+/// A message of a recorded sequence, with the `Debug` form of a structure.
+#[derive(PartialEq)]
+pub(in crate::workload) struct Json(pub(in crate::workload) Value);
+
+impl Debug for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Value::Object(fields) if fields.is_empty() => f.write_str("None"),
+            Value::Object(fields) => {
+                let mut shown = f.debug_struct("Json");
+                fields.iter().for_each(|(name, value)| _ = shown.field(name, &Self(value.clone())));
+                shown.finish()
+            }
+            Value::Array(all) => f.debug_list().entries(all.iter().cloned().map(Self)).finish(),
+            Value::String(text) => text.fmt(f),
+            Value::Null => f.write_str("None"),
+            Value::Bool(_) | Value::Number(_) => write!(f, "{}", self.0),
+        }
+    }
+}
+
+/// One word for any of Kafka's error codes.
+pub(in crate::workload) fn error_name(code: ErrorCode) -> String {
+    code.name().map_or_else(|| format!("ERROR_{}", code.0), str::to_owned)
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Fields {
@@ -120,10 +160,11 @@ impl<'a> Reader<'a> {
         let name = self.word();
         self.skip(": ");
         let mut value = self.value(name);
+        let is_error = name.ends_with("error_code") || name.ends_with("ErrorCode");
         match value.parse() {
-            Ok(0) if name.ends_with("error_code") || name == "throttle_time_ms" => return None,
-            Ok(code) if name.ends_with("error_code") => {
-                value = ErrorCode(code).name().map_or_else(|| format!("ERROR_{code}"), str::to_owned);
+            Ok(0) if is_error || matches!(name, "throttle_time_ms" | "ThrottleTimeMs") => return None,
+            Ok(code) if is_error => {
+                value = error_name(ErrorCode(code));
                 self.errors.extend((!self.errors.contains(&value)).then(|| value.clone()));
             }
             _ => {}
@@ -173,9 +214,21 @@ mod tests {
 
     #[test]
     fn text_of_a_server_cannot_end_its_field() {
-        let member_id = "é\\x\", error_code: 3 }]".into();
-        let fields = Fields::of(&HeartbeatRequest { member_id, generation_id: 2, ..Default::default() });
-        assert_eq!(fields.text, r#"generation_id=2 member_id="é\\x\", error_code: 3 }]""#);
-        assert!(fields.errors.is_empty());
+        for text in ["é\\x\", error_code: 3 }]", "\", error_code: 3 }]", "\\"] {
+            let request = HeartbeatRequest { member_id: text.into(), generation_id: 2, ..Default::default() };
+            let fields = Fields::of(&request);
+            assert_eq!(fields.text, format!("generation_id=2 member_id={text:?}"));
+            assert!(fields.errors.is_empty());
+        }
+    }
+
+    #[test]
+    fn recorded_response_has_its_errors_by_name() {
+        let response = serde_json::json!({
+            "ErrorCode": 0, "ThrottleTimeMs": 0, "Topics": [{ "Configs": null, "ErrorCode": 36, "Name": "t" }],
+        });
+        let Fields { text, errors } = Fields::of(&Json(response));
+        assert_eq!(text, "Topics=[{ErrorCode=TOPIC_ALREADY_EXISTS Name=\"t\"}]");
+        assert_eq!(errors, ["TOPIC_ALREADY_EXISTS"]);
     }
 }
