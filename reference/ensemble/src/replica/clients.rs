@@ -79,6 +79,8 @@ pub(super) struct Clients {
     unsent: Vec<ClientId>,
     /// Clients that have been active since the last report to the leader.
     touched: Vec<ClientId>,
+    /// The timeouts of the sessions that were active since then, on connections that have ended.
+    disconnected: BTreeMap<i64, i32>,
     waiting: usize,
 }
 
@@ -110,6 +112,7 @@ impl Clients {
 
     /// Removes a client and returns its unsent data.
     pub(super) fn remove(&mut self, id: ClientId) -> Option<Vec<u8>> {
+        self.keep_touch(id);
         let client = self.all.remove(&id)?;
         self.waiting -= client.line.len();
         if let Some((session, _)) = client.session
@@ -120,8 +123,16 @@ impl Clients {
         Some(client.out)
     }
 
+    /// The leader must still hear of a connection's last request, unless another has taken its session over.
+    fn keep_touch(&mut self, id: ClientId) {
+        let session = self.all.get(&id).filter(|client| client.is_touched).and_then(|client| client.session);
+        self.disconnected.extend(session.filter(|(session, _)| self.by_session.get(session) == Some(&id)));
+    }
+
     /// Binds a session to a client. Returns the session's previous client, which must be disconnected.
     pub(super) fn claim(&mut self, id: ClientId, session: i64, timeout_ms: i32) -> Option<ClientId> {
+        // Its earlier timeout must not replace this one.
+        self.disconnected.remove(&session);
         let client = self.all.get_mut(&id)?;
         client.session = Some((session, timeout_ms));
         self.by_session.insert(session, id).filter(|earlier| *earlier != id)
@@ -195,7 +206,10 @@ impl Clients {
             client.is_touched = false;
             client.session
         };
-        touched.into_iter().filter_map(session).collect()
+        std::mem::take(&mut self.disconnected)
+            .into_iter()
+            .chain(touched.into_iter().filter_map(session))
+            .collect()
     }
 
     /// Queues a frame with a length prefix. It answers `answered` of the client's frames.
@@ -219,6 +233,42 @@ impl Clients {
             let (bytes, answered) =
                 (std::mem::take(&mut client.out).into(), std::mem::take(&mut client.answered));
             outputs.push_back(Output::ClientSend { client: id, bytes, answered });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connect(clients: &mut Clients, id: u64, session: i64, timeout_ms: i32) {
+        clients.open(ClientId(id), IpAddr::from([127, 0, 0, 1]));
+        if let Some(earlier) = clients.claim(ClientId(id), session, timeout_ms) {
+            clients.remove(earlier);
+        }
+    }
+
+    #[test]
+    fn last_request_of_a_connection_is_reported_once() {
+        let mut clients = Clients::default();
+        connect(&mut clients, 1, 7, 4000);
+        connect(&mut clients, 2, 8, 4000);
+        clients.touch(ClientId(1));
+        clients.all().into_iter().for_each(|id| drop(clients.remove(id)));
+        assert_eq!([clients.take_touched(), clients.take_touched()], [vec![(7, 4000)], vec![]]);
+    }
+
+    #[test]
+    fn resumed_session_is_not_reported_with_its_earlier_timeout() {
+        for has_ended in [false, true] {
+            let mut clients = Clients::default();
+            connect(&mut clients, 1, 7, 4000);
+            clients.touch(ClientId(1));
+            if has_ended {
+                clients.remove(ClientId(1));
+            }
+            connect(&mut clients, 2, 7, 9000);
+            assert_eq!(clients.take_touched(), []);
         }
     }
 }

@@ -389,6 +389,8 @@ impl<D: Disk> Replica<D> {
                 for client in self.clients.all() {
                     self.close_client(client);
                 }
+                // The next leader restarts all timeouts.
+                self.clients.take_touched();
             }
             Effect::Synced { token } => self.synced(token),
         }
