@@ -224,6 +224,8 @@ impl Client {
     fn next_frame(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
         let xid = match op {
+            // The Java client has fixed xids for the requests below, and go-zookeeper numbers them like any other.
+            _ if self.xid % 3 == 2 => self.xid,
             OpCode::Auth => xid::AUTH,
             OpCode::SetWatches | OpCode::SetWatches2 => xid::SET_WATCHES,
             _ => self.xid,

@@ -1,5 +1,7 @@
 //! Scripts about when sessions expire. Mostly their clock is another session's expiry, which a slow server delays too.
 
+use std::time::Duration;
+
 use highwater_conformance_history::operation::Node;
 use highwater_jute::connect::ConnectRequest;
 use highwater_jute::{CreateMode, Request};
@@ -180,4 +182,38 @@ pub(super) async fn punctual_expiry(s: &mut Script) -> Step {
         }
     }
     Ok(())
+}
+
+/// A learner tells the leader of a request even if its connection ends at once. The timeout counts from that request.
+pub(super) async fn last_request(s: &mut Script) -> Step {
+    s.attempt.await_stage(Stage::Restarted).await?;
+    s.begin().await?;
+    let learner = s.server(false).await;
+    let mut writer = s.open(learner).await?;
+    s.attempt.set_deadline(2 * PROMPT_MS);
+    let mut owner = s.open_owner(learner, "owner", 3 * SHORT_MS / 2 * s.context.slowdown as i32).await?;
+    let timeout = Duration::from_millis(owner.session.timeout.unsigned_abs().into());
+    if writer.session.timeout / 4 < owner.session.timeout {
+        return Err(End::Unsupported("the bounds of session timeouts are too close".to_owned()));
+    }
+    let lasts = lasts_until(s, &mut writer, Instant::now() + timeout / 2).await?;
+    same("whether a new session lasts half of its timeout", lasts, true)?;
+    let asked = Instant::now();
+    owner.gets("a live session", exists("/"), OK).await?;
+    drop(owner);
+    let lasts = lasts_until(s, &mut writer, asked + timeout).await?;
+    same("whether a session lasts for its timeout after its last request", lasts, true)
+}
+
+/// Whether the znode `owner` does. Prompt writes show that the writer's server and the leader keep up.
+async fn lasts_until(s: &Script, writer: &mut Client, time: Instant) -> Step<bool> {
+    while Instant::now() < time {
+        s.attempt.set_deadline(2 * PROMPT_MS);
+        sleep_ms(100).await;
+        writer.ok("a barrier", set(&s.root)).await?;
+        if writer.stat(&s.path("owner")).await?.is_none() {
+            return Ok(Instant::now() >= time);
+        }
+    }
+    Ok(true)
 }

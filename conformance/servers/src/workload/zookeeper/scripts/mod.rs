@@ -64,7 +64,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => refusals::{refused_handshakes, longest_frame};
         SESSIONS => sessions::{handshakes, handshake_fields, invalid_frames, ephemerals};
         SESSIONS => watches::{watch_modes, restored_watches, guarded_watches, shared_watches};
-        SESSIONS => watch_tables::{watch_combinations, missed_changes, root_watches};
+        SESSIONS => watch_tables::{watch_combinations, missed_changes, split_watches, root_watches};
         SESSIONS => pipelines::{long_pipeline, pipelined_errors, closing_sessions, pipelined_syncs};
         SESSIONS => pipelines::{busy_follower, pipelined_close};
         SESSIONS => events::{ordered_events, pipelined_watches};
@@ -72,6 +72,7 @@ impl Scripted for ZooKeeper {
         SESSIONS => connections::{unfinished_handshakes, slow_handshake, abandoned_connection};
         SESSIONS => throttling::{unread_responses, unread_events, crowded_pipelines};
         SESSIONS => expiry::{timeouts_at_leader, timeouts_at_learner, inherited_sessions, punctual_expiry};
+        SESSIONS => expiry::{last_request};
         SESSIONS => words::{listed_sessions};
         SESSIONS => traffic::{counted_packets, reset_counts};
         SESSIONS => words::{reported_settings, trace_mask};

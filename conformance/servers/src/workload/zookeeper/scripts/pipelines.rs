@@ -172,7 +172,7 @@ pub(super) async fn doomed_container(s: &mut Script) -> Step {
     same("a container whose child was refused", client.stat(&container).await?, None)
 }
 
-/// Each of two syncs that wait at a slow learner covers the writes before it.
+/// Each of two syncs that wait at a slow learner covers the writes before it. That learner resumes a session that it has not yet applied.
 pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
     s.begin().await?;
     s.attempt.await_stage(Stage::Rejoined).await?;
@@ -188,7 +188,14 @@ pub(super) async fn pipelined_syncs(s: &mut Script) -> Step {
     for step in ["the first sync", "the second sync", "a read behind them"] {
         same(&format!("the error of {step}"), reader.next_response().await?.err(), None)?;
     }
-    Ok(())
+    let new = s.open(leader).await?;
+    s.attempt.set_deadline(u64::from(new.session.timeout.unsigned_abs()) / 2);
+    let resumed = s.connect(learner, new.resumption()).await?.session;
+    same(
+        "whether a learner that lags resumes a new session",
+        resumed.session_id == new.session.session_id,
+        true,
+    )
 }
 
 /// A follower always has a proposal to acknowledge, for longer than a short `syncLimit`. Its leader must keep it.

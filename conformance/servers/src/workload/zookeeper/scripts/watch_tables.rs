@@ -180,6 +180,38 @@ pub(super) async fn missed_changes(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// A client with many watches restores them in several requests. Each adds to those that the connection has.
+pub(super) async fn split_watches(s: &mut Script) -> Step {
+    let mut client = s.begin().await?;
+    let [read, data, child, changed] = ["read", "data", "child", "changed"].map(|name| s.path(name));
+    client.ok("znodes", multi([&read, &data, &child, &changed].map(|path| create(path)))).await?;
+    let (relative_zxid, absent) = (client.zxid, s.path("absent"));
+    client.ok("a change", set(&changed)).await?;
+    client.ok("a watch", watch(&read, CHILDREN)).await?;
+    let old = |data: &[&String], exist: &[&String]| {
+        let [data, exist] = [data, exist].map(|paths| paths.iter().copied().cloned().collect());
+        Request::SetWatches(SetWatchesRequest { relative_zxid, data, exist, child: Vec::new() })
+    };
+    let new = Request::SetWatches2(SetWatches2Request {
+        relative_zxid,
+        data: Vec::new(),
+        exist: Vec::new(),
+        child: vec![child.clone()],
+        persistent: vec![child.clone()],
+        recursive: Vec::new(),
+    });
+    client.fires("the first restored watches", old(&[&data], &[]), &[]).await?;
+    client.fires("further restored watches", new, &[]).await?;
+    client.fires("the last restored watches", old(&[&changed], &[&absent]), &["changed ./changed"]).await?;
+    let all = [
+        (read, vec![CHILDREN]),
+        (data, vec![DATA]),
+        (child, vec![CHILDREN, PERSISTENT]),
+        (absent, vec![DATA]),
+    ];
+    client.has_watches(&all).await
+}
+
 /// A top-level znode spends a child watch on the root, and reads without the flag set no watch.
 pub(super) async fn root_watches(s: &mut Script) -> Step {
     let mut client = s.open(None).await?;
