@@ -110,6 +110,13 @@ impl Member {
             let Err(failure) = self.step(node).await else { continue };
             self.client.report_failure(node, &format!("a member of {}", self.own.group), &failure);
             self.sends_all = true;
+            // The mixed group may have become a classic one.
+            if failure.is(ErrorCode::GROUP_ID_NOT_FOUND)
+                && self.group != MIXED_GROUP
+                && self.own.generation > Some(0)
+            {
+                super::errors::judge_missing_group(&self.client.shared, node);
+            }
             match failure {
                 _ if failure.is_unsupported() => return self.client.leave_out("KIP-848 groups", &failure),
                 _ if loses_coordinator(&failure) => known = None,

@@ -53,10 +53,14 @@ const OF_REPLICAS: &[ErrorCode] = &[
 
 /// What the concurrent clients may cause, besides the errors that are retriable or refusals.
 const CAUSED: &[ErrorCode] = &[
-    ErrorCode::GROUP_ID_NOT_FOUND,
     ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
     ErrorCode::INVALID_TRANSACTION_TIMEOUT,
     ErrorCode::INVALID_TIMESTAMP,
+    ErrorCode::MEMBER_ID_REQUIRED,
+    ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
+    ErrorCode::INVALID_SESSION_TIMEOUT,
+    ErrorCode::UNSUPPORTED_ASSIGNOR,
+    ErrorCode::GROUP_MAX_SIZE_REACHED,
 ];
 
 /// Whether Kafka's Java consumer throws at a retriable error. For these APIs it lists the errors that it retries, in `FetchCollector`,
@@ -98,6 +102,18 @@ struct Known {
     is_valid: bool,
     /// Whether the broker has the APIs of Kafka 4.1, and only the suite uses it.
     is_current: bool,
+    /// Whether the request's group surely exists.
+    has_group: bool,
+}
+
+impl Known {
+    fn new(shared: &Shared, is_valid: bool) -> Self {
+        Self {
+            is_valid,
+            is_current: shared.support().is_current && !shared.context.is_shared,
+            has_group: false,
+        }
+    }
 }
 
 impl Unexpected {
@@ -105,10 +121,9 @@ impl Unexpected {
     fn judge(&mut self, api: ApiKey, code: ErrorCode, known: Known, second: u64) -> Verdict {
         let never = match api {
             ApiKey::Produce => NEVER_FROM_LEADERS,
-            ApiKey::Fetch => &[],
+            ApiKey::Fetch | ApiKey::FindCoordinator => &[],
             _ => NEVER_FROM_COORDINATORS,
         };
-        // Their members also break the protocol.
         let is_of_members = matches!(
             api,
             ApiKey::JoinGroup
@@ -121,11 +136,12 @@ impl Unexpected {
         let is_explained = code.is_retriable()
             || failure.is_definite()
             || failure.is_unsupported()
-            || CAUSED.contains(&code);
+            || CAUSED.contains(&code)
+            || code == ErrorCode::GROUP_ID_NOT_FOUND && !known.has_group;
         let is_unknown = code == ErrorCode::UNKNOWN_SERVER_ERROR;
         // Kafka reads without a lock, so it may find a log corrupt while that is truncated.
         let is_corrupt = api == ApiKey::Fetch && code == ErrorCode::CORRUPT_MESSAGE;
-        let is_fatal = if is_of_members { is_unknown } else { !is_explained || is_corrupt };
+        let is_fatal = !is_explained || is_corrupt;
         let first = if known.is_current && never.contains(&code) {
             Verdict::Untranslated
         } else if is_unhandled(api, code) && !is_corrupt {
@@ -135,8 +151,8 @@ impl Unexpected {
         } else {
             return Verdict::Fine;
         };
-        // A consumer only logs that error of a Fetch.
-        let may_persist = is_of_members || api == ApiKey::Fetch && is_unknown;
+        // Members also break the protocol, and a consumer only logs that error of a Fetch.
+        let may_persist = is_unknown && (is_of_members || api == ApiKey::Fetch);
         let seconds = self.0.entry((format!("{api:?}"), code.0)).or_default();
         match (seconds.insert(second), seconds.len()) {
             (true, 1) => first,
@@ -148,11 +164,19 @@ impl Unexpected {
 
 /// Judges the response of a broker. `is_valid` is whether the request surely was.
 pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, is_valid: bool) {
-    let context = &shared.context;
-    if !code.is_error() {
-        return;
+    if code.is_error() {
+        report(shared, node, api, code, Known::new(shared, is_valid));
     }
-    let known = Known { is_valid, is_current: shared.support().is_current && !context.is_shared };
+}
+
+/// For a member that is told that its KIP-848 group does not exist. A Java consumer throws at that.
+pub(super) fn judge_missing_group(shared: &Shared, node: Node) {
+    let known = Known { has_group: true, ..Known::new(shared, true) };
+    report(shared, node, ApiKey::ConsumerGroupHeartbeat, ErrorCode::GROUP_ID_NOT_FOUND, known);
+}
+
+fn report(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, known: Known) {
+    let context = &shared.context;
     let second = context.recorder.now() / 1_000_000;
     let verdict = lock(&shared.unexpected).judge(api, code, known, second);
     let found = || format!("n{node} responded to {api:?} with {}", Failure::Code(code));
@@ -173,7 +197,7 @@ pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, i
     }
 }
 
-/// The error of each partition in a response to Fetch, or the first error in one to a write or from a coordinator.
+/// The error of each partition in a response to Fetch, or the first error in one to a write, or about or from a coordinator.
 pub(super) fn errors_in(response: &dyn Any) -> Vec<ErrorCode> {
     fn of<R: Request<Response: Clone>>(response: &dyn Any) -> Option<ErrorCode> {
         Some(R::part(response.downcast_ref::<R::Response>()?.clone())?.0)
@@ -183,6 +207,9 @@ pub(super) fn errors_in(response: &dyn Any) -> Vec<ErrorCode> {
         let topics = fetched.responses.iter().filter(|_| fetched.error_code == 0);
         let codes = topics.flat_map(|topic| &topic.partitions).map(|it| ErrorCode(it.error_code));
         return codes.filter(|code| code.is_error()).collect();
+    }
+    if let Some(found) = response.downcast_ref::<m::FindCoordinatorResponse>() {
+        return vec![ErrorCode(found.coordinators.first().map_or(found.error_code, |it| it.error_code))];
     }
     let all = [
         of::<m::ProduceRequest>,
@@ -211,7 +238,9 @@ mod tests {
 
     fn verdicts<const N: usize>(api: ApiKey, code: ErrorCode, is_valid: bool, at: [u64; N]) -> [Verdict; N] {
         let mut unexpected = Unexpected::default();
-        at.map(|second| unexpected.judge(api, code, Known { is_valid, is_current: true }, second))
+        at.map(|second| {
+            unexpected.judge(api, code, Known { is_valid, is_current: true, has_group: false }, second)
+        })
     }
 
     #[test]
@@ -224,7 +253,7 @@ mod tests {
 
     #[test]
     fn error_at_which_a_consumer_throws_counts_on_any_broker() {
-        let known = Known { is_valid: false, is_current: false };
+        let known = Known { is_valid: false, is_current: false, has_group: false };
         let on_old_broker = |api, code| Unexpected::default().judge(api, code, known, 1);
         for (code, fatal, retried) in [
             (ErrorCode::LEADER_NOT_AVAILABLE, ApiKey::Fetch, ApiKey::Produce),
@@ -256,5 +285,29 @@ mod tests {
         );
         assert!(!verdicts(ApiKey::OffsetCommit, code, false, at).contains(&Persistent));
         assert!(!verdicts(ApiKey::JoinGroup, code, true, at).contains(&Persistent));
+        assert!(verdicts(ApiKey::JoinGroup, ErrorCode::INVALID_GROUP_ID, true, at).contains(&Persistent));
+        assert_eq!(verdicts(ApiKey::JoinGroup, ErrorCode::MEMBER_ID_REQUIRED, true, [1]), [Fine]);
+    }
+
+    #[test]
+    fn missing_group_is_fatal_only_for_its_members() {
+        let verdict = |has_group| {
+            let known = Known { is_valid: true, is_current: true, has_group };
+            Unexpected::default().judge(
+                ApiKey::ConsumerGroupHeartbeat,
+                ErrorCode::GROUP_ID_NOT_FOUND,
+                known,
+                1,
+            )
+        };
+        assert_eq!([false, true].map(verdict), [Fine, Warning]);
+    }
+
+    #[test]
+    fn error_of_a_coordinator_lookup_is_read_in_both_versions() {
+        let one = m::FindCoordinatorResponse { error_code: -1, ..Default::default() };
+        let entry = m::find_coordinator::response::Coordinator { error_code: -1, ..Default::default() };
+        let batched = m::FindCoordinatorResponse { coordinators: vec![entry], ..Default::default() };
+        assert_eq!([errors_in(&one), errors_in(&batched)], [[ErrorCode::UNKNOWN_SERVER_ERROR]; 2]);
     }
 }
