@@ -20,7 +20,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str, Uuid};
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, FAR, PATIENCE, played_uuid};
+use super::{Cluster, FAR, PATIENCE, addresses, played_uuid};
 use crate::workload::deadline::POLL;
 use crate::workload::kafka::client::{Client, Sendable};
 use crate::workload::kafka::scripts::{PREFERRED, REPLICAS, Request, UNCLEAN};
@@ -422,7 +422,7 @@ impl Brokers<'_> {
             let request = BrokerRegistrationRequest {
                 incarnation_id,
                 previous_broker_epoch,
-                ..self.cluster.registration(id)
+                ..addresses::moved(self.cluster.registration(id))
             };
             let response = loop {
                 let response = self.send(request.clone()).await?;
@@ -441,7 +441,9 @@ impl Brokers<'_> {
                 true,
             )?;
             self.activate(step, id, response.broker_epoch).await?;
+            addresses::is_recorded(&mut self.peer, &self.cluster, &request, response.broker_epoch).await?;
         }
+        addresses::is_unlisted(self.admin, leader).await?;
         self.grant("a leader whose heartbeats have outlasted a session", self.change(leader, &[leader])).await
     }
 

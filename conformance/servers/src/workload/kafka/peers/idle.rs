@@ -52,7 +52,7 @@ async fn observe(client: &mut Client) -> Attempt {
     }
 }
 
-async fn fetch(peer: &mut Client, cluster: &Cluster, log: LogEnd) -> Attempt<Fetched> {
+pub(super) async fn fetch(peer: &mut Client, cluster: &Cluster, log: LogEnd) -> Attempt<Fetched> {
     let request = cluster.fetch(observer(0), cluster.epoch, log);
     let reply = FetchRequest::reply(peer.ask(cluster.node, request, i16::MAX, TIMEOUT).await?);
     check(reply.code)?;

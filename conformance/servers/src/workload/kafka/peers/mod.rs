@@ -2,6 +2,7 @@
 //!
 //! It leaves the cluster unusable, so it comes last.
 
+mod addresses;
 mod brokers;
 mod candidates;
 mod classic_isr;

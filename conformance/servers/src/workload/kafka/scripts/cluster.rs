@@ -1,5 +1,7 @@
 //! Scripts that describe the cluster, and change a default of all its brokers.
 
+use std::net::IpAddr;
+
 use highwater_conformance_history::operation::Node;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
@@ -53,6 +55,13 @@ pub(super) async fn brokers(s: &mut Script) -> Step {
             let listed =
                 sorted(metadata.brokers.into_iter().map(|it| (it.node_id, it.host, it.port, it.rack)));
             same("the brokers' ids", listed.iter().map(|it| it.0).collect(), sorted(s.broker_ids()))?;
+            let is_unusable =
+                |host: &str| host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+            same(
+                "a host to which no client can connect",
+                listed.iter().map(|it| &*it.1).find(|it| is_unusable(it)),
+                None,
+            )?;
             let cluster = (metadata.cluster_id, listed);
             same("the cluster's id and addresses", &cluster, first.get_or_insert_with(|| cluster.clone()))?;
             s.node = Some(node);
