@@ -119,6 +119,45 @@ pub(super) async fn rewritten_batches(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// The cleaner tells keys apart by all of their bytes, which need not be text.
+pub(super) async fn similar_keys(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    s.create_segmented_on(Some(&nodes[..1]), &COMPACT).await?;
+    let long = |place: usize| {
+        let mut key = vec![b'k'; 300];
+        key[place] = b'x';
+        key
+    };
+    let short: [&[u8]; 8] = [b"\x80", b"\x81", b"a", b"A", b"a\0", b"a ", b"ab", b"ba"];
+    let mut offsets = Vec::new();
+    // The first key comes again, so that the pass shows.
+    for keys in [
+        short.map(<[u8]>::to_vec).to_vec(),
+        [0, 1].map(long).into(),
+        [298, 299].map(long).into(),
+        vec![short[0].into()],
+    ] {
+        let mut batch = BatchBuilder::default();
+        keys.iter().for_each(|key| _ = batch.record(now(), Some(key), Some(b"v")));
+        let first = s.ok("a batch", s.produce(batch.build())).await?.base_offset;
+        offsets.extend((first..).take(keys.len()).map(Some));
+    }
+    s.roll().await?;
+    let (began, mut left) = (Instant::now(), Vec::new());
+    eventually!(
+        s,
+        "whether a key's earlier record is gone",
+        {
+            s.roll_again(began).await?;
+            left.clear();
+            left.extend(s.keyed_records(0, 1 << 20, false).await?.iter().map(|it| it.offset));
+            left.contains(&offsets[0])
+        },
+        false
+    );
+    same("the offsets of different keys after compaction", &left[..], &offsets[1..])
+}
+
 /// The markers of transactions without records expire. A batch stays of one that alone has its producer's epoch.
 pub(super) async fn expired_markers(s: &mut Script) -> Step {
     let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());

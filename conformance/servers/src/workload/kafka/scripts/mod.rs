@@ -10,6 +10,7 @@ mod bursts;
 mod cleaner_passes;
 mod cleanup;
 mod cluster;
+mod codec_formats;
 mod compacted_logs;
 mod compaction_gaps;
 mod connections;
@@ -160,6 +161,7 @@ impl Scripted for Kafka {
         RECORDS => connections::{pipelining, session_updates, large_requests};
         RECORDS => slow_readers::{unread_responses, overtaken_fetches};
         RECORDS => rewrites::{unreadable_batches};
+        RECORDS => codec_formats::{codec_formats};
         RECORDS => frames::{invalid_frames, last_writes, last_response};
         GROUPS => frames::{share_heartbeat, streams_heartbeat};
         RECORDS => drawn_settings::{largest_fetch, largest_request};
@@ -182,7 +184,7 @@ impl Scripted for Kafka {
         CLEANUP => reused_names::{reused_names};
         CLEANUP => compaction_gaps::{emptied_segments, compacted_backlog, missed_tombstone};
         CLEANUP => cleaner_passes::{delete_horizons, expired_markers, compacted_tail};
-        CLEANUP => cleaner_passes::{open_compaction, compacted_epochs, rewritten_batches};
+        CLEANUP => cleaner_passes::{open_compaction, compacted_epochs, rewritten_batches, similar_keys};
         CLEANUP => log_starts::{copied_start, deleted_epochs, active_aborts, closed_aborts};
         CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log, checkpointed_start};
         CLEANUP => cleanup::{dirty_ratio, overdue_segment, both_policies};

@@ -75,7 +75,7 @@ fn misnumbered(mut bytes: Vec<u8>, codec: Codec) -> Vec<u8> {
 }
 
 /// Each record's offset from `base`, its timestamp, and its key, value and first header.
-fn contents(bytes: &[u8], base: i64) -> Result<Vec<String>, String> {
+pub(super) fn contents(bytes: &[u8], base: i64) -> Result<Vec<String>, String> {
     let mut all = Vec::new();
     records::decode(bytes, &mut |it: Decoded<'_>| {
         all.push(format!("{:?}", (it.offset.wrapping_sub(base), it.time, it.key, it.header, it.value)));

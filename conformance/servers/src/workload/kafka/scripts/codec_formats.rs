@@ -1,0 +1,107 @@
+//! A script with the formats in which clients write a codec. The other batches of the suite have only one for each.
+
+use std::io::Write;
+
+use highwater_core::batch::{self, BatchBuilder, Codec, HEADER_SIZE};
+use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+
+use super::records::compressed;
+use super::rewrites::contents;
+use super::script::Script;
+use crate::client::now;
+use crate::workload::scripts::{Step, same};
+
+/// Where a batch has its length, which counts the bytes after it.
+const LENGTH: std::ops::Range<usize> = 8..12;
+
+/// The magic number and the two versions of snappy-java's stream.
+const XERIAL: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
+
+fn raw_snappy(bytes: &[u8]) -> Vec<u8> {
+    snap::raw::Encoder::new().compress_vec(bytes).expect("a few records")
+}
+
+fn snappy_blocks(bytes: &[u8]) -> Vec<u8> {
+    let blocks = bytes.chunks(100).map(raw_snappy);
+    let framed = blocks.flat_map(|block| [(block.len() as u32).to_be_bytes().into(), block]);
+    std::iter::once(XERIAL.to_vec()).chain(framed).flatten().collect()
+}
+
+fn lz4(bytes: &[u8], info: FrameInfo) -> Vec<u8> {
+    let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+    encoder.write_all(bytes).expect("a write to memory");
+    encoder.finish().expect("a write to memory")
+}
+
+/// A single segment with its size and no checksum, as libzstd writes for one call. Its only block is not compressed.
+fn zstd_with_size(bytes: &[u8]) -> Vec<u8> {
+    let size = bytes.len() as u32;
+    [b"\x28\xb5\x2f\xfd\xa0", &size.to_le_bytes()[..], &(size << 3 | 1).to_le_bytes()[..3], bytes].concat()
+}
+
+/// The batch with this in place of its records.
+fn with_payload(plain: &[u8], codec: Codec, payload: &[u8]) -> Vec<u8> {
+    let mut bytes = [&compressed(plain.to_vec(), codec)[..HEADER_SIZE], payload].concat();
+    let length = (bytes.len() - LENGTH.end) as u32;
+    bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
+    batch::seal(&mut bytes);
+    bytes
+}
+
+fn plain_batch() -> Vec<u8> {
+    let mut batch = BatchBuilder::default();
+    for key in [b"a", b"b", b"c"] {
+        batch.record(now(), Some(key), Some(&key.repeat(90)));
+    }
+    batch.build()
+}
+
+fn formats(plain: &[u8]) -> [(&'static str, Vec<u8>); 5] {
+    let records = &plain[HEADER_SIZE..];
+    let large = FrameInfo::new().block_size(BlockSize::Max4MB).content_checksum(true);
+    let sized = FrameInfo::new().content_size(Some(records.len() as u64)).block_checksums(true);
+    [
+        ("snappy without snappy-java's framing", Codec::Snappy, raw_snappy(records)),
+        ("snappy in several blocks", Codec::Snappy, snappy_blocks(records)),
+        ("LZ4 with blocks of 4 MiB and a content checksum", Codec::Lz4, lz4(records, large)),
+        ("LZ4 with its content size and block checksums", Codec::Lz4, lz4(records, sized)),
+        ("Zstandard with its content size", Codec::Zstd, zstd_with_size(records)),
+    ]
+    .map(|(name, codec, payload)| (name, with_payload(plain, codec, &payload)))
+}
+
+/// The topic's codec makes the leader decompress each batch.
+pub(super) async fn codec_formats(s: &mut Script) -> Step {
+    s.create_as(s.topic(1, 1, &[("compression.type", "uncompressed")])).await?;
+    let plain = plain_batch();
+    for (step, bytes) in formats(&plain) {
+        let offset = s.ok(step, s.produce(bytes)).await?.base_offset;
+        let stored = s.read(step, s.fetch(offset)).await?.records.unwrap_or_default();
+        same(&format!("the records of {step}"), contents(&stored, offset), contents(&plain, 0))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use lz4_flex::frame::BlockMode;
+
+    use super::*;
+
+    #[test]
+    fn each_format_has_the_same_records() {
+        let plain = plain_batch();
+        assert_eq!(contents(&plain, 0).map(|all| all.len()), Ok(3));
+        for (name, bytes) in formats(&plain) {
+            assert_eq!(contents(&bytes, 0), contents(&plain, 0), "{name}");
+        }
+    }
+
+    #[test]
+    fn reader_refuses_linked_lz4_blocks() {
+        let plain = plain_batch();
+        let linked = lz4(&plain[HEADER_SIZE..], FrameInfo::new().block_mode(BlockMode::Linked));
+        let error = contents(&with_payload(&plain, Codec::Lz4, &linked), 0).unwrap_err();
+        assert!(error.contains("linked blocks"), "{error}");
+    }
+}
