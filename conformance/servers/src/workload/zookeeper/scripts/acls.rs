@@ -2,8 +2,9 @@
 
 use std::net::Ipv4Addr;
 
+use highwater_jute::codec::write_bytes;
 use highwater_jute::request::{DeleteRequest, MultiRequest, SetAclRequest, SetDataRequest};
-use highwater_jute::{Acl, CreateMode, Request, Response};
+use highwater_jute::{Acl, CreateMode, OpCode, Record, Request, Response};
 
 use super::client::{
     Client, OK, Script, auth, check, create, create_as, create_guarded, delete, exists, multi, on, reading,
@@ -135,6 +136,16 @@ async fn await_new_acl(s: &mut Script) -> Step {
     s.open(leader).await.map(drop)
 }
 
+/// kazoo sends an empty string as null, and so the id in its `CREATOR_ALL_ACL`.
+fn create_with_null_id(path: &str, out: &mut Vec<u8>) {
+    write_bytes(Some(path.as_bytes()), out);
+    write_bytes(Some(b"data"), out);
+    [1, parse_acl("auth::rwa")[0].perms].iter().for_each(|count_or_perms| count_or_perms.write(out));
+    write_bytes(Some(b"auth"), out);
+    write_bytes(None, out);
+    CreateMode::Persistent.flags().write(out);
+}
+
 /// Identities add up, belong to a connection, and reach the leader from each server.
 pub(super) async fn identities(s: &mut Script) -> Step {
     s.begin().await?;
@@ -148,8 +159,17 @@ pub(super) async fn identities(s: &mut Script) -> Step {
         let found = client.identities().await?;
         let users: Vec<_> = found.iter().filter(|it| it.0 == "digest").map(|it| it.1.as_str()).collect();
         same("the users, and the number of identities", (users, found.len()), (vec!["alice", "bob"], 3))?;
+        let [named, null] = ["named", "null"].map(|name| format!("{path}-{name}"));
         client.gets("auth", create_guarded(&path, "auth::rwa"), OK).await?;
-        client.has_acl("what auth stands for", &path, parse_acl("digest:alice:rwa,digest:bob:rwa")).await?;
+        client.gets("auth with an id", create_guarded(&named, "auth:other:secret:rwa"), OK).await?;
+        let bytes = client.encode_with(OpCode::Create, |out| create_with_null_id(&null, out));
+        client.post_bytes(&bytes).await?;
+        same("the error of auth with a null id", client.next_response().await?.err(), None)?;
+        for path in [&path, &named, &null] {
+            client
+                .has_acl("what auth stands for", path, parse_acl("digest:alice:rwa,digest:bob:rwa"))
+                .await?;
+        }
 
         let mut next = s.connect(Some(node), client.resumption()).await?;
         next.gets("a wrong password", auth("digest", "alice:other"), OK).await?;

@@ -7,7 +7,7 @@ use highwater_jute::connect::ConnectRequest;
 use highwater_jute::{CreateMode, Request};
 use tokio::time::Instant;
 
-use super::client::{Client, OK, Script, create_as, delete, exists, new_session, on, reading, set};
+use super::client::{Client, OK, Script, create_as, delete, exists, new_session, on, reading, set, set_acl};
 use super::watches::{PERSISTENT, add};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
 use crate::workload::zookeeper::numbers::number;
@@ -107,7 +107,8 @@ async fn timeouts(s: &mut Script, at_leader: bool) -> Step {
 /// Restarts keep a silent session with its timeout and its znodes, and do not bring a closed one back.
 pub(super) async fn inherited_sessions(s: &mut Script) -> Step {
     s.attempt.await_stage(Stage::Rejoined).await?;
-    let closed = s.begin().await?;
+    let mut closed = s.begin().await?;
+    closed.ok("an ACL without deletions", set_acl(&s.root, "world:anyone:rwc")).await?;
     s.attempt.set_deadline(closed.session.timeout.unsigned_abs().into());
     let (closed, kept) = (closed.resumption(), s.open_owner(None, "kept", i32::MAX).await?.resumption());
 

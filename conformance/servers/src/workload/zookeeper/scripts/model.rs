@@ -12,7 +12,8 @@ use super::client::{Client, OK, Script, check, create, create_as, exists, on, re
 use crate::workload::scripts::{Step, same, sorted};
 use crate::workload::zookeeper::codec::error_name;
 
-const NAMES: [&str; 5] = ["a", "b", "a/a", "a/b", "a/a/a"];
+/// One is not ASCII, and its sibling sorts between it and its children.
+const NAMES: [&str; 5] = ["é", "é-b", "é/a", "é/b", "é/a/a"];
 const SESSIONS: usize = 6;
 const WRITES: usize = 40;
 

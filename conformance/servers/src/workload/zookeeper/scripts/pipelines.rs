@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_jute::CreateMode::{Container, Ephemeral, EphemeralSequential};
+use highwater_jute::request::SetWatchesRequest;
 use highwater_jute::response::{OpResult, PathResponse};
 use highwater_jute::{OpCode, Request, Response};
 use tokio::time::Instant;
@@ -31,7 +32,15 @@ pub(super) async fn long_pipeline(s: &mut Script) -> Step {
     for request in [Request::GetChildren(reading(&s.root)), Request::GetEphemerals(on("/"))] {
         same("the length of a long list", client.list(request).await?.len(), count as usize)?;
     }
+    let (mut watcher, numbers) = (s.open(None).await?, (0..count).map(|number| format!("{number:010}")));
+    let data = numbers.clone().map(|number| s.path(&number)).collect();
+    let watches =
+        SetWatchesRequest { relative_zxid: client.zxid, data, exist: Vec::new(), child: Vec::new() };
+    watcher.fires("many restored watches", Request::SetWatches(watches), &[]).await?;
     client.ok("a session with many znodes", Request::CloseSession(())).await?;
+    let events = Vec::from_iter(numbers.map(|number| format!("deleted ./{number}")));
+    let events = Vec::from_iter(events.iter().map(String::as_str));
+    watcher.fires("the close of a session with many znodes", set(&s.root), &events).await?;
 
     s.attempt.await_stage(Stage::Restarted).await?;
     for node in s.context.nodes() {

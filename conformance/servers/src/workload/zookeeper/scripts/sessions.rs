@@ -3,7 +3,7 @@
 use highwater_jute::connect::{ConnectRequest, ConnectResponse, RequestHeader};
 use highwater_jute::{CreateMode, OpCode, Record, Request};
 
-use super::client::{OK, Script, create, create_as, delete, exists, new_session, on, reading, set};
+use super::client::{OK, Script, create, create_as, delete, exists, new_session, on, reading, set, set_acl};
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 use crate::workload::zookeeper::codec::error_name;
 use crate::workload::zookeeper::connection::frame;
@@ -103,7 +103,7 @@ pub(super) async fn invalid_frames(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// A session's znodes are listed by their prefix, and go with it.
+/// A session's znodes are listed by their prefix, and go with it whatever the ACLs are.
 pub(super) async fn ephemerals(s: &mut Script) -> Step {
     let (mut owner, mut other) = (s.begin().await?, s.open(None).await?);
     let [a, ab, b, replaced] = ["a", "ab", "b", "c"].map(|name| s.path(name));
@@ -129,6 +129,9 @@ pub(super) async fn ephemerals(s: &mut Script) -> Step {
         same("the ephemeral znodes", &owner.list(Request::GetEphemerals(on(prefix))).await?[..], expected)?;
     }
     s.attempt.set_deadline(u64::from(other.session.timeout.unsigned_abs()) / 2);
+    for request in [set_acl(&s.root, "world:anyone:rw"), set_acl(&ab, "digest:nobody:hash:r")] {
+        owner.ok("an ACL without deletions", request).await?;
+    }
     owner.ok("a session", Request::CloseSession(())).await?;
     other.ok("a barrier", set(&s.root)).await?;
     same(

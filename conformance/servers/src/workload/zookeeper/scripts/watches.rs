@@ -77,7 +77,7 @@ pub(super) async fn watch_modes(s: &mut Script) -> Step {
 pub(super) async fn restored_watches(s: &mut Script) -> Step {
     let mut first = s.begin().await?;
     let [changed, gone, last, new, absent, parent] =
-        ["changed", "gone", "last", "new", "absent", "parent"].map(|name| s.path(name));
+        ["changed", "gone", "last", "新", "absent", "parent"].map(|name| s.path(name));
     let below = |path: &str| create(&format!("{path}/x"));
     first.ok("a watch", add(&s.root, RECURSIVE)).await?;
     first.ok("znodes", multi([create(&changed), create(&gone), create(&last), create(&parent)])).await?;
@@ -93,7 +93,7 @@ pub(super) async fn restored_watches(s: &mut Script) -> Step {
         persistent: vec![changed.clone()],
         recursive: vec![new.clone()],
     };
-    let missed = ["changed ./changed", "created ./new", "children ./parent", "deleted ./gone"];
+    let missed = ["changed ./changed", "created ./新", "children ./parent", "deleted ./gone"];
     next.fires("setWatches", Request::SetWatches2(restore), &missed).await?;
     let changes =
         multi([set(&last), set(&parent), create(&absent), below(&last), set(&changed), below(&new)]);
@@ -103,7 +103,7 @@ pub(super) async fn restored_watches(s: &mut Script) -> Step {
         "created ./absent",
         "children ./last",
         "changed ./changed",
-        "created ./new/x",
+        "created ./新/x",
     ];
     next.fires("writes under restored watches", changes, &events).await?;
     next.fires(

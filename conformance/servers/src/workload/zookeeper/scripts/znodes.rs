@@ -370,7 +370,9 @@ pub(super) async fn multi_results(s: &mut Script) -> Step {
     let mut client = s.begin().await?;
     let [path, child] = ["a", "a/b"].map(|name| s.path(name));
     let timed = s.has_ttl.then(|| create_ttl(&path, PersistentWithTtl, TTL_MAX));
-    for first in [create_as(&path, Container)].into_iter().chain(timed) {
+    for first in
+        [Request::Create2(creation(&path, Persistent)), create_as(&path, Container)].into_iter().chain(timed)
+    {
         let request = multi([
             first,
             create(&child),
