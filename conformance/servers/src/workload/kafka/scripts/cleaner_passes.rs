@@ -80,7 +80,9 @@ fn identity(it: BatchHeader) -> (i64, i64, i32, i16, i64, i16, i32) {
 /// tombstone. The largest timestamp is in the first segment, where a lookup finds it also after a restart.
 pub(super) async fn rewritten_batches(s: &mut Script) -> Step {
     let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());
-    s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &[COMPACT[1]]).await?;
+    // With a delete horizon in 60 days, the timestamp deltas need more than 32 bits.
+    let config = [COMPACT[1], ("delete.retention.ms", "5184000000")];
+    s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &config).await?;
     s.ok("a partition", producer.add(s)).await?;
     let (id, newest, mut batches) = (s.producer_id().await?, now() + HOUR_MS / 2, Vec::new());
     for (place, (keys, count, has_horizon)) in (0_i64..).zip(REWRITTEN) {

@@ -1,15 +1,15 @@
-//! A script with the formats in which clients write a codec. The other batches of the suite have only one for each.
+//! Scripts with compressed batches as other clients write them: in other formats of each codec, and with much more in them.
 
 use std::io::Write;
 
 use highwater_core::batch::{self, BatchBuilder, Codec, HEADER_SIZE};
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 
-use super::records::compressed;
+use super::records::{batch_of, compressed};
 use super::rewrites::contents;
 use super::script::Script;
 use crate::client::now;
-use crate::workload::scripts::{Step, same};
+use crate::workload::scripts::{Stage, Step, same};
 
 /// Where a batch has its length, which counts the bytes after it.
 const LENGTH: std::ops::Range<usize> = 8..12;
@@ -78,6 +78,23 @@ pub(super) async fn codec_formats(s: &mut Script) -> Step {
         let offset = s.ok(step, s.produce(bytes)).await?.base_offset;
         let stored = s.read(step, s.fetch(offset)).await?.records.unwrap_or_default();
         same(&format!("the records of {step}"), contents(&stored, offset), contents(&plain, 0))?;
+    }
+    Ok(())
+}
+
+/// `max.message.bytes` limits a batch as it is sent, and not its records.
+pub(super) async fn large_payloads(s: &mut Script) -> Step {
+    /// These have about 1.6 MB.
+    const RECORDS: i64 = 4400;
+    let node = s.client.any_node();
+    s.create_replicas(&[node], &[("max.message.bytes", "500000"), ("segment.bytes", "1048576")]).await?;
+    s.await_stage(Stage::Busy).await?;
+    let began = now();
+    for (number, codec) in (0..).zip([Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd]) {
+        let last = began + 2 * number + 1;
+        let times = [vec![last - 1; RECORDS as usize - 1], vec![last]].concat();
+        s.append(s.produce(compressed(batch_of("k", &times), codec)), number * RECORDS).await?;
+        same("the offset of a large batch's last record", s.offset(last).await?, (number + 1) * RECORDS - 1)?;
     }
     Ok(())
 }

@@ -410,7 +410,8 @@ pub(super) async fn subscriptions(s: &mut Script) -> Step {
     s.gets("an invalid pattern", invalid, ErrorCode::INVALID_REGULAR_EXPRESSION).await?;
     named.join.server_assignor = Some("range".into());
     pattern.join.subscribed_topic_names = Some(Vec::new());
-    pattern.join.subscribed_topic_regex = Some(format!("{}-[xy]", s.name).as_str().into());
+    pattern.join.subscribed_topic_regex =
+        Some(format!(r"(^{0}\-[x]$)|(^{0}-\d*y)|({0}\.xx)", s.name).as_str().into());
     s.settle(&mut [&mut named, &mut pattern], &[1, 1]).await?;
     same("the matching partitions", &pattern.owned, &[(matching.partition.id, 0)].into())?;
     let group = s.describe_consumers().await?;

@@ -8,10 +8,11 @@ use highwater_wire::messages::{JoinGroupRequest, TxnOffsetCommitRequest};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::consumer_groups::Consumer;
-use super::groups::Member;
+use super::groups::{Member, with_user_data};
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
 use super::transactions::Producer;
+use crate::application::consumer_protocol;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, wrong};
@@ -254,9 +255,8 @@ async fn await_first_responses(s: &mut Script, delay: Duration) -> Step {
 /// A static member's first join, with user data that is too large for the coordinator's log.
 fn oversized_join(s: &Script, instance: &str) -> JoinGroupRequest {
     let mut join = Member::new(s, Some(instance)).join;
-    let metadata = &mut join.protocols[0].metadata;
-    let head = &metadata[..metadata.len() - 4];
-    *metadata = [head, &(OVERSIZE as i32).to_be_bytes(), &vec![0; OVERSIZE]].concat().into();
+    let subscription = consumer_protocol(&[&s.partition.name, &join.protocols[0].name], None);
+    join.protocols[0].metadata = with_user_data(&subscription, &vec![0; OVERSIZE]);
     join
 }
 

@@ -20,6 +20,15 @@ pub(super) const SHORT_MS: u16 = 1500;
 
 pub(super) const PREPARING: &str = "PreparingRebalance";
 
+/// Sticky assignors and Kafka Streams keep their state in a subscription's user data.
+const USER_DATA: &[u8] = b"\xff\0\x80\x01";
+
+/// A subscription of [`consumer_protocol`], which ends with empty user data, with this instead.
+pub(super) fn with_user_data(subscription: &[u8], data: &[u8]) -> Bytes {
+    let head = &subscription[..subscription.len() - size_of::<i32>()];
+    [head, &(data.len() as i32).to_be_bytes(), data].concat().into()
+}
+
 #[derive(Clone)]
 pub(super) struct Member {
     /// Has its ids, its timeouts and its protocols.
@@ -60,7 +69,7 @@ impl Member {
 
     /// An absent topic tells the protocols apart.
     fn metadata(&self, protocol: &str) -> Bytes {
-        consumer_protocol(&[&self.topic, protocol], None)
+        with_user_data(&consumer_protocol(&[&self.topic, protocol], None), USER_DATA)
     }
 
     fn id(&self) -> Str {
@@ -497,8 +506,9 @@ pub(super) async fn rebalance_causes(s: &mut Script) -> Step {
         let mut follower = Member::second(s);
         // The longest timeout counts.
         follower.join.rebalance_timeout_ms = 50;
-        for topic in ["one", "another"] {
-            follower.join.protocols[0].metadata = consumer_protocol(&[topic], None);
+        for (topic, user_data) in [("one", &[][..]), ("another", &[]), ("another", USER_DATA)] {
+            follower.join.protocols[0].metadata =
+                with_user_data(&consumer_protocol(&[topic], None), user_data);
             let (joined, _) = leader.join_with(s, &mut follower, 150).await?;
             let expected = sorted([&leader, &follower].map(|it| it.join.protocols[0].metadata.clone()));
             for joined in [joined, leader.join(s).await?] {

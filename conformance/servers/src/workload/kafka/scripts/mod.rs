@@ -52,6 +52,7 @@ mod lost_broker;
 mod lowered_limits;
 mod markers;
 mod moves;
+mod names;
 mod neighbours;
 mod odd_reads;
 mod offsets;
@@ -161,7 +162,8 @@ impl Scripted for Kafka {
         RECORDS => connections::{pipelining, session_updates, large_requests};
         RECORDS => slow_readers::{unread_responses, overtaken_fetches};
         RECORDS => rewrites::{unreadable_batches};
-        RECORDS => codec_formats::{codec_formats};
+        RECORDS => codec_formats::{codec_formats, large_payloads};
+        RECORDS => names::{unusual_names};
         RECORDS => frames::{invalid_frames, last_writes, last_response};
         GROUPS => frames::{share_heartbeat, streams_heartbeat};
         RECORDS => drawn_settings::{largest_fetch, largest_request};
