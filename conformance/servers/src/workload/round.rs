@@ -210,7 +210,7 @@ pub(super) fn play<W: Workload>(
             let has_faults = recorder.so_far().iter().any(|one| one.op.as_fault().is_some());
             statuses.leave_out_rest(requirement.0);
             let found = if has_faults { found } else { format!("before any fault, {found}") };
-            statuses.violate_at_end(requirement, found);
+            statuses.violate_after(statuses.played_peers().take(), requirement, found);
         }
         Err(Stop::Inconclusive(why)) => inconclusive = Some(why),
         Err(Stop::Overloaded(why)) => (inconclusive, was_overloaded) = (Some(why), true),

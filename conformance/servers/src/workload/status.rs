@@ -158,14 +158,8 @@ impl Statuses {
         self.violate_after(Transcript::default(), requirement, found);
     }
 
-    /// The same for one that ends the round. If peers were being played, it gets their last messages.
-    pub(super) fn violate_at_end(&self, requirement: Requirement, found: String) {
-        let transcript = self.played_peers();
-        transcript.close();
-        self.violate_after(transcript, requirement, found);
-    }
-
-    fn violate_after(&self, transcript: Transcript, requirement: Requirement, found: String) {
+    /// The same, with the messages that led to it.
+    pub(super) fn violate_after(&self, transcript: Transcript, requirement: Requirement, found: String) {
         let time = highwater_net::event_time();
         lock(&self.0).violated.push(Violated { requirement, found, time, script: None, transcript });
     }

@@ -122,6 +122,12 @@ impl Transcript {
         TranscriptWriter { transcript: self.clone(), client: client.into() }
     }
 
+    /// Moves its messages to a new one.
+    pub(super) fn take(&self) -> Self {
+        let entries = std::mem::take(&mut lock(&self.0).entries);
+        Self(Arc::new(Mutex::new(Kept { entries, ..Kept::default() })))
+    }
+
     /// Takes no more messages.
     pub(super) fn close(&self) {
         lock(&self.0).is_closed = true;
@@ -176,6 +182,16 @@ pub(super) mod tests {
         let lines = lines(&transcript);
         assert_eq!(lines.len(), MESSAGES_MAX);
         assert_eq!(lines[MESSAGES_MAX - 2..], ["script-1 → n3: request 19", "n2 → script-2: response"]);
+    }
+
+    #[test]
+    fn writers_go_on_after_the_messages_were_taken() {
+        let transcript = Transcript::default();
+        let writer = transcript.writer_named("peer");
+        writer.sent(1, "first".to_owned(), None);
+        let taken = transcript.take();
+        writer.sent(1, "second".to_owned(), None);
+        assert_eq!([lines(&taken), lines(&transcript)], [["peer → n1: first"], ["peer → n1: second"]]);
     }
 
     #[test]

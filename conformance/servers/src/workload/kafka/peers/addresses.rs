@@ -1,5 +1,6 @@
 //! What becomes of the listeners with which played brokers register. A real broker has one for clients, which never moves.
 
+use highwater_conformance_history::operation::Node;
 use highwater_core::controller::MetadataRecord;
 use highwater_wire::messages::{BrokerRegistrationRequest, MetadataRequest};
 
@@ -16,7 +17,7 @@ pub(super) fn moved(mut request: BrokerRegistrationRequest) -> BrokerRegistratio
     request
 }
 
-/// The registration's record, at the offset that is its broker epoch, must have the request's listeners and rack.
+/// The registration's record, at or soon after the offset that is its broker epoch, must have the request's listeners and rack.
 pub(super) async fn is_recorded(
     peer: &mut Client,
     cluster: &Cluster,
@@ -45,10 +46,12 @@ pub(super) async fn is_recorded(
     same(STEP, found, Some((request.listeners.iter().map(|it| &*it.name).collect(), request.rack.as_deref())))
 }
 
-/// Clients must not be told of an active broker that lacks their listener.
-pub(super) async fn is_unlisted(client: &mut Client, broker: i32) -> Step {
-    let (node, request) =
-        (client.any_node(), MetadataRequest { topics: Some(Vec::new()), ..Default::default() });
+/// Clients must not be told of an active broker that lacks their listener. A dedicated controller has no clients.
+pub(super) async fn is_unlisted(client: &mut Client, node: Node, broker: i32) -> Step {
+    if client.shared.context.is_only_controller(node) {
+        return Ok(());
+    }
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let listed = client.ask(node, request, i16::MAX, PATIENCE).await.map_err(|_| End::Stalled)?.brokers;
     let is_listed = listed.iter().any(|it| it.node_id == broker);
     same("whether Metadata lists a broker without the client's listener", is_listed, false)

@@ -85,7 +85,7 @@ pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> R
         let Attempt { end, epoch, is_disturbed } =
             match nemesis.require(REPLICAS, "the played brokers", next).await {
                 Err(Stop::Violated(REPLICAS, found)) => {
-                    statuses.violate(REPLICAS, found);
+                    statuses.violate_after(statuses.played_peers().take(), REPLICAS, found);
                     return Ok(Ok(()));
                 }
                 result => result?,
@@ -101,12 +101,13 @@ pub(super) async fn run(client: &mut Client, nemesis: &mut Nemesis<'_, Op>) -> R
             }
         };
         last = format!("played brokers: {step}: {found}");
+        let messages = statuses.played_peers().take();
         if is_disturbed || Cluster::find(client, nemesis).await?.epoch != epoch {
             continue;
         }
         wrong.push(step);
         if is_violation(&wrong) {
-            statuses.violate(REPLICAS, last);
+            statuses.violate_after(messages, REPLICAS, last);
             return Ok(Ok(()));
         }
     }
@@ -443,7 +444,8 @@ impl Brokers<'_> {
             self.activate(step, id, response.broker_epoch).await?;
             addresses::is_recorded(&mut self.peer, &self.cluster, &request, response.broker_epoch).await?;
         }
-        addresses::is_unlisted(self.admin, leader).await?;
+        self.asked = ApiKey::Metadata;
+        addresses::is_unlisted(self.admin, self.cluster.node, leader).await?;
         self.grant("a leader whose heartbeats have outlasted a session", self.change(leader, &[leader])).await
     }
 
