@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance_history::kafka::EARLIEST;
 use highwater_conformance_history::operation::Node;
+use highwater_core::batch::BatchHeader;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::describe_producers::response::ProducerState;
@@ -50,6 +51,11 @@ struct Log {
 /// Neither retention nor the expiry of producers applies to such a time by default.
 fn is_recent(timestamp: i64) -> bool {
     timestamp > now() - 12 * HOUR_MS
+}
+
+/// A first batch above the limit is returned only for the first partition of a request that has records (KIP-74).
+fn is_comparable(first: &BatchHeader) -> bool {
+    is_recent(first.max_timestamp) && first.size <= LOG_BYTES as usize
 }
 
 impl Survey {
@@ -129,7 +135,7 @@ async fn logs(s: &mut Script, node: Node, topics: &Topics) -> Step<BTreeMap<Str,
         let Some(data) = fetched.remove(id).filter(|it| it.error_code == 0) else { continue };
         let is_lasting =
             !settings.iter().any(|(key, _)| key.contains("retention") || key.contains("cleanup"))
-                && whole_batches(&data).next().is_some_and(|it| is_recent(it.header().max_timestamp));
+                && whole_batches(&data).next().is_some_and(|it| is_comparable(it.header()));
         // Kafka may forget a producer whose batches are deleted.
         let producers = producers.remove(&name).filter(|_| is_lasting && start == 0);
         let end = data.high_watermark;
