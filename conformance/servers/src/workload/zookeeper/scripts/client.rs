@@ -137,6 +137,11 @@ impl Script {
     }
 }
 
+/// The Java client has fixed xids for auth and setWatches, and go-zookeeper numbers them like any other. Scripts do both.
+fn is_ordinary(xid: i32) -> bool {
+    xid % 3 == 2
+}
+
 pub(super) struct Client {
     connection: Connection,
     pub(super) session: ConnectResponse,
@@ -221,11 +226,17 @@ impl Client {
         self.next_frame(op, write_body)
     }
 
+    /// Makes the next request one of those that have an ordinary xid whatever their operation is.
+    pub(super) fn skip_to_ordinary_xid(&mut self) {
+        while !is_ordinary(self.xid + 1) {
+            self.xid += 1;
+        }
+    }
+
     fn next_frame(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
         let xid = match op {
-            // The Java client has fixed xids for the requests below, and go-zookeeper numbers them like any other.
-            _ if self.xid % 3 == 2 => self.xid,
+            _ if is_ordinary(self.xid) => self.xid,
             OpCode::Auth => xid::AUTH,
             OpCode::SetWatches | OpCode::SetWatches2 => xid::SET_WATCHES,
             _ => self.xid,
