@@ -143,6 +143,23 @@ fn requested_topic_takes_and_reports_the_controllers_defaults() {
 }
 
 #[test]
+fn only_the_controller_checks_a_groups_settings() {
+    let lower: Settings<'_> = &[("group.consumer.min.session.timeout.ms", "10000")];
+    for (of_brokers, of_controller, expected) in
+        [(lower, &[][..], ErrorCode::INVALID_CONFIG), (&[], lower, ErrorCode::NONE)]
+    {
+        with_brokers(of_brokers, of_controller, async |[mut broker, _]| {
+            let (name, value) = ("consumer.session.timeout.ms".into(), Some("10000".into()));
+            let configs = vec![alter::AlterableConfig { name, config_operation: 0, value }];
+            let resources =
+                vec![alter::AlterConfigsResource { resource_type: 32, resource_name: "g".into(), configs }];
+            let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+            assert_eq!(error(broker.ask(&request, 1).await.responses[0].error_code), expected);
+        });
+    }
+}
+
+#[test]
 fn only_the_controller_forbids_deletion() {
     let forbids: Settings<'_> = &[("delete.topic.enable", "false")];
     for (of_brokers, of_controller, version, expected) in [

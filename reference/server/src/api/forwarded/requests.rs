@@ -117,9 +117,8 @@ impl Forwarded for IncrementalAlterConfigsRequest {
         alter_configs::respond(call, self).await
     }
 
-    /// As in Kafka, a broker checks changes to broker settings itself.
     fn is_only_for_controller(&self) -> bool {
-        self.resources.iter().all(|resource| resource.resource_type == ConfigKey::TOPIC)
+        self.resources.iter().all(|resource| is_checked_by_controller(resource.resource_type))
     }
 
     fn refused(&self, error: &ControllerError) -> IncrementalAlterConfigsResponse {
@@ -145,6 +144,11 @@ impl Forwarded for IncrementalAlterConfigsRequest {
     }
 }
 
+/// As in Kafka, a broker checks changes to broker settings itself. Its metadata may be too old to check others.
+fn is_checked_by_controller(resource_type: i8) -> bool {
+    matches!(resource_type, ConfigKey::TOPIC | ConfigKey::GROUP)
+}
+
 /// Whether a setting is as this change leaves it.
 fn shows(image: &Image, resource: &ConfigKey, change: &ConfigChange) -> bool {
     fn items(list: &str) -> impl Iterator<Item = &str> {
@@ -168,9 +172,8 @@ impl Forwarded for AlterConfigsRequest {
         alter_configs::respond_older(call, self).await
     }
 
-    /// As in Kafka, a broker checks changes to broker settings itself.
     fn is_only_for_controller(&self) -> bool {
-        self.resources.iter().all(|resource| resource.resource_type == ConfigKey::TOPIC)
+        self.resources.iter().all(|resource| is_checked_by_controller(resource.resource_type))
     }
 
     fn refused(&self, error: &ControllerError) -> AlterConfigsResponse {
