@@ -8,6 +8,7 @@ use super::contents::Contents;
 use super::others::Miss;
 use super::{Cluster, PATIENCE, idle};
 use crate::workload::kafka::client::Client;
+use crate::workload::kafka::scripts::REPLICAS;
 use crate::workload::scripts::{End, Step, same};
 
 /// The registration of a broker that returns in another rack, and with another listener.
@@ -27,15 +28,16 @@ pub(super) async fn is_recorded(
     const STEP: &str = "the listeners and rack in the record of a broker that has moved";
     let unread = |miss| match miss {
         Miss::Unsupported(why) => End::Unsupported(why),
-        Miss::Late(found) | Miss::Wrong(_, found) => End::Wrong { step: STEP.to_owned(), found },
+        Miss::Late(_) => End::Stalled,
+        Miss::Wrong(_, found) => End::Wrong { step: STEP.to_owned(), found },
     };
     let mut log = Contents::after((cluster.epoch, broker_epoch));
     let fetched = idle::fetch(peer, cluster, log.end).await.map_err(unread)?;
-    // A snapshot has replaced the record.
     if fetched.snapshot_id.end_offset >= 0 {
+        peer.shared.context.statuses.leave_out(format!("{STEP} (a snapshot has replaced it)"));
         return Ok(());
     }
-    let invalid = |error: &dyn std::error::Error| Miss::Late(format!("an invalid batch: {error}"));
+    let invalid = |error: &dyn std::error::Error| Miss::Wrong(REPLICAS, format!("an invalid batch: {error}"));
     log.read(&fetched.records.unwrap_or_default(), invalid).map_err(unread)?;
     let found = log.metadata.iter().find_map(|record| match record {
         MetadataRecord::RegisterBroker(it) if it.broker.0 == request.broker_id => {
@@ -46,11 +48,11 @@ pub(super) async fn is_recorded(
     same(STEP, found, Some((request.listeners.iter().map(|it| &*it.name).collect(), request.rack.as_deref())))
 }
 
-/// Clients must not be told of an active broker that lacks their listener. A dedicated controller has no clients.
-pub(super) async fn is_unlisted(client: &mut Client, node: Node, broker: i32) -> Step {
-    if client.shared.context.is_only_controller(node) {
-        return Ok(());
-    }
+/// Clients must not be told of an active broker that lacks their listener.
+pub(super) async fn is_unlisted(client: &mut Client, controller: Node, broker: i32) -> Step {
+    // A dedicated controller has no clients.
+    let node =
+        if client.shared.context.is_only_controller(controller) { client.any_node() } else { controller };
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let listed = client.ask(node, request, i16::MAX, PATIENCE).await.map_err(|_| End::Stalled)?.brokers;
     let is_listed = listed.iter().any(|it| it.node_id == broker);

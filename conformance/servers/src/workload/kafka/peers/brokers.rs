@@ -442,6 +442,7 @@ impl Brokers<'_> {
                 true,
             )?;
             self.activate(step, id, response.broker_epoch).await?;
+            self.asked = ApiKey::Fetch;
             addresses::is_recorded(&mut self.peer, &self.cluster, &request, response.broker_epoch).await?;
         }
         self.asked = ApiKey::Metadata;

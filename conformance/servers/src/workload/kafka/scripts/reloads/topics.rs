@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance_history::kafka::EARLIEST;
 use highwater_conformance_history::operation::Node;
-use highwater_core::batch::BatchHeader;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::describe_producers::response::ProducerState;
@@ -53,11 +52,6 @@ fn is_recent(timestamp: i64) -> bool {
     timestamp > now() - 12 * HOUR_MS
 }
 
-/// A first batch above the limit is returned only for the first partition of a request that has records (KIP-74).
-fn is_comparable(first: &BatchHeader) -> bool {
-    is_recent(first.max_timestamp) && first.size <= LOG_BYTES as usize
-}
-
 impl Survey {
     async fn topics(&self, s: &mut Script, node: Node) -> Step<Topics> {
         let mut all = Topics::new();
@@ -86,13 +80,27 @@ impl Survey {
     }
 }
 
+type Fetched = BTreeMap<Uuid, PartitionData>;
+
 /// Reads committed records of these topics from these offsets.
-async fn fetch(s: &mut Script, node: Node, offsets: Vec<(Uuid, i64)>) -> Step<BTreeMap<Uuid, PartitionData>> {
-    let topic = |(id, offset)| {
+async fn fetch(s: &mut Script, node: Node, offsets: Vec<(Uuid, i64)>) -> Step<Fetched> {
+    let mut all = fetch_together(s, node, &offsets).await?;
+    for (id, offset) in offsets {
+        // A first batch above the limit is returned only for the first partition that has records (KIP-74).
+        if all.get(&id).is_some_and(|it| offset < it.last_stable_offset && whole_batches(it).next().is_none())
+        {
+            all.extend(fetch_together(s, node, &[(id, offset)]).await?);
+        }
+    }
+    Ok(all)
+}
+
+async fn fetch_together(s: &mut Script, node: Node, offsets: &[(Uuid, i64)]) -> Step<Fetched> {
+    let topic = |&(id, offset)| {
         let partition = Partition::new("", 0, id, 0, Policy::Nothing);
         readers::topic(&partition, Position { offset, epoch: None, bytes: LOG_BYTES })
     };
-    let topics = offsets.into_iter().map(topic).collect();
+    let topics = offsets.iter().map(topic).collect();
     s.node = Some(node);
     let all = s.whole("many logs", FetchRequest { topics, isolation_level: 1, ..Default::default() }).await?;
     Ok(all.responses.into_iter().filter_map(|mut it| Some((it.topic_id, it.partitions.pop()?))).collect())
@@ -135,7 +143,7 @@ async fn logs(s: &mut Script, node: Node, topics: &Topics) -> Step<BTreeMap<Str,
         let Some(data) = fetched.remove(id).filter(|it| it.error_code == 0) else { continue };
         let is_lasting =
             !settings.iter().any(|(key, _)| key.contains("retention") || key.contains("cleanup"))
-                && whole_batches(&data).next().is_some_and(|it| is_comparable(it.header()));
+                && whole_batches(&data).next().is_some_and(|it| is_recent(it.header().max_timestamp));
         // Kafka may forget a producer whose batches are deleted.
         let producers = producers.remove(&name).filter(|_| is_lasting && start == 0);
         let end = data.high_watermark;
