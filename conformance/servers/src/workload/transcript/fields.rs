@@ -1,5 +1,6 @@
 //! The fields of a request or response on one line. They are read from its `Debug` form, which every message of both protocols has.
 
+use std::borrow::Borrow;
 use std::fmt::{self, Debug};
 
 use highwater_wire::ErrorCode;
@@ -31,21 +32,21 @@ pub(in crate::workload) fn raw(bytes: &[u8]) -> Option<Box<dyn Body>> {
 
 /// A message of a recorded sequence, with the `Debug` form of a structure.
 #[derive(PartialEq)]
-pub(in crate::workload) struct Json(pub(in crate::workload) Value);
+pub(in crate::workload) struct Json<V>(pub(in crate::workload) V);
 
-impl Debug for Json {
+impl<V: Borrow<Value>> Debug for Json<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
+        match self.0.borrow() {
             Value::Object(fields) if fields.is_empty() => f.write_str("None"),
             Value::Object(fields) => {
                 let mut shown = f.debug_struct("Json");
-                fields.iter().for_each(|(name, value)| _ = shown.field(name, &Self(value.clone())));
+                fields.iter().for_each(|(name, value)| _ = shown.field(name, &Json(value)));
                 shown.finish()
             }
-            Value::Array(all) => f.debug_list().entries(all.iter().cloned().map(Self)).finish(),
+            Value::Array(all) => f.debug_list().entries(all.iter().map(Json)).finish(),
             Value::String(text) => text.fmt(f),
             Value::Null => f.write_str("None"),
-            Value::Bool(_) | Value::Number(_) => write!(f, "{}", self.0),
+            plain @ (Value::Bool(_) | Value::Number(_)) => write!(f, "{plain}"),
         }
     }
 }

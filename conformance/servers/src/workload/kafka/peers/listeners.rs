@@ -286,12 +286,12 @@ impl Voter {
         let (error_code, leader_epoch, leader_id) =
             (reply.code, reply.epoch.unwrap_or(-1), reply.leader.unwrap_or(-1));
         macro_rules! response {
-        ($response:ident in $api:ident $(, $field:ident: $value:expr)?) => {{
-            use $api::response::{PartitionData, TopicData};
-            let part = PartitionData { partition_index: 0, error_code, leader_id, leader_epoch, $($field: $value)? };
-            $response { topics: vec![TopicData { topic_name: METADATA_LOG, partitions: vec![part] }], ..Default::default() }
-        }};
-    }
+            ($response:ident in $api:ident $(, $field:ident: $value:expr)?) => {{
+                use $api::response::{PartitionData, TopicData};
+                let part = PartitionData { partition_index: 0, error_code, leader_id, leader_epoch, $($field: $value)? };
+                $response { topics: vec![TopicData { topic_name: METADATA_LOG, partitions: vec![part] }], ..Default::default() }
+            }};
+        }
         match *body {
             Body::Vote { .. } => self.framed::<VoteRequest>(
                 header,

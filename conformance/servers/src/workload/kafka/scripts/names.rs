@@ -1,4 +1,4 @@
-//! A script with names as people choose them. Those of the other scripts have only small letters, digits and hyphens.
+//! A script with names as people choose them, with capitals and characters that are not ASCII.
 
 use highwater_wire::ErrorCode;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
@@ -135,7 +136,11 @@ impl Player {
     }
 
     /// Returns the recorded response and the broker's, unless the request is to wait.
-    async fn exchange<'a>(&mut self, number: usize, step: &'a Exchange) -> Coded<Option<(&'a Value, Value)>> {
+    async fn exchange<'a>(
+        &mut self,
+        number: usize,
+        step: &'a Exchange,
+    ) -> Coded<Option<(&'a Value, Arc<Value>)>> {
         if let Some(request) = &step.request {
             let (request, (node, mut stream)) =
                 (self.placeholders.fill(request), self.connection(step.to, step.response.is_none()).await?);
@@ -159,8 +164,9 @@ impl Player {
         let mut frame = vec![0; size as usize];
         stream.read_exact(&mut frame).await?;
         let frame = Bytes::from(frame);
-        let found = self.layouts.response(&step.api, step.version, number as i32, frame.clone());
-        let body = found.as_ref().map_or_else(|_| raw(&frame), |it| Some(Box::new(Json(it.clone()))));
+        let found =
+            self.layouts.response(&step.api, step.version, number as i32, frame.clone()).map(Arc::new);
+        let body = found.as_ref().map_or_else(|_| raw(&frame), |it| Some(Box::new(Json(Arc::clone(it)))));
         self.script.transcript.received(node, format!("{} response", step.api), body);
         let found = found.map_err(|error| format!("a response that cannot be read: {error}"))?;
         self.idle.entry(node).or_insert(stream);
