@@ -1,11 +1,13 @@
 //! Frames on a socket, each within a deadline and a size limit.
 
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use highwater_conformance_history::operation::Node;
-use highwater_net::TcpStream;
+use highwater_net::{TcpStream, simulation};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpSocket;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::ensemble::four_letter_word;
@@ -45,12 +47,41 @@ pub(super) fn frame(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
+async fn connect(source: Option<Ipv4Addr>, address: &str) -> std::io::Result<TcpStream> {
+    if let (Some(source), Ok(server)) = (source, address.parse::<SocketAddrV4>())
+        && server.ip().is_loopback()
+        && !simulation::is_active()
+    {
+        let socket = TcpSocket::new_v4()?;
+        // Some systems have only one loopback address.
+        if socket.bind(SocketAddr::from((source, 0))).is_ok() {
+            return socket.connect(SocketAddr::V4(server)).await.map(TcpStream::from);
+        }
+    }
+    TcpStream::connect(address).await
+}
+
 impl Connection {
     pub(super) async fn open(node: Node, address: &str, deadline: Instant) -> Result<Self, Broken> {
-        let stream = timeout_at(deadline, TcpStream::connect(address)).await;
+        Self::open_from(None, node, address, deadline).await
+    }
+
+    /// Connects from this loopback address, if the server has one too.
+    pub(super) async fn open_from(
+        source: Option<Ipv4Addr>,
+        node: Node,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<Self, Broken> {
+        let stream = timeout_at(deadline, connect(source, address)).await;
         let stream = stream.map_err(|_| Broken::TimedOut)?.map_err(closed)?;
         stream.set_nodelay(true).map_err(closed)?;
         Ok(Self { node, stream, received: BytesMut::new() })
+    }
+
+    /// Its own address, and the server's.
+    pub(super) fn addresses(&self) -> Result<(SocketAddr, SocketAddr), Broken> {
+        self.stream.addresses().map_err(closed)
     }
 
     pub(super) async fn send(&mut self, frames: &[u8], deadline: Instant) -> Result<(), Broken> {

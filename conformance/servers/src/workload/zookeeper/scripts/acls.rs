@@ -1,6 +1,6 @@
 //! Scripts about ACLs and identities.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use highwater_jute::codec::write_bytes;
 use highwater_jute::request::{DeleteRequest, MultiRequest, SetAclRequest, SetDataRequest};
@@ -16,6 +16,9 @@ use crate::workload::zookeeper::codec::{PASSWORD, PERMISSIONS, parse_acl};
 
 const INVALID: &str = "InvalidAcl";
 const DENIED: &str = "NoAuth";
+
+/// On the loopback interface a client otherwise has its server's address, so either would pass for the other.
+const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 201, 102, 53);
 
 impl Client {
     /// The znode must have this ACL, in any order.
@@ -197,8 +200,32 @@ pub(super) async fn identities(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// The `ip` scheme, with the address that the server sees.
+/// The address in a client's identity must be its socket's, unless `cons` shows a relay or a gateway in between.
+async fn compare_address(s: &mut Script, client: &Client, seen: IpAddr) -> Step {
+    let (local, server) = client.addresses()?;
+    if seen == local.ip() {
+        return Ok(());
+    }
+    let id = format!(",sid={:#x},", client.session.session_id);
+    let answer = s.word(client.node(), "cons").await?;
+    let line = answer.lines().find(|line| line.contains(&id)).unwrap_or_default();
+    let listed = line.split(['/', '[']).nth(1).and_then(|it| it.parse::<SocketAddr>().ok());
+    // A relay has a port of its own. A gateway may keep the port, but has an address of its own.
+    let is_remote = !seen.is_loopback() && !seen.is_unspecified() && seen != server.ip();
+    let is_translated =
+        listed.is_some_and(|it| it.ip() == seen && it != server && (it.port() != local.port() || is_remote));
+    if !is_translated {
+        return Err(wrong("the address in a client's identity", &seen, &local.ip()));
+    }
+    s.context
+        .statuses
+        .leave_out("whether the `ip` scheme has the client's address (it is translated)".to_owned());
+    Ok(())
+}
+
+/// The `ip` scheme goes by the client's address, also for a write that a learner forwards.
 pub(super) async fn addresses(s: &mut Script) -> Step {
+    s.source = Some(SOURCE);
     s.begin().await?;
     for node in s.context.nodes() {
         let mut client = s.open(Some(node)).await?;
@@ -207,6 +234,7 @@ pub(super) async fn addresses(s: &mut Script) -> Step {
         let Ok(own) = own[0].1.parse::<Ipv4Addr>() else {
             return Err(End::Unsupported("the servers see no IPv4 address".to_owned()));
         };
+        compare_address(s, &client, IpAddr::V4(own)).await?;
         let flipped = |bits: u32| Ipv4Addr::from(u32::from(own) ^ bits);
         let mut networks = vec![
             (own.to_string(), OK),

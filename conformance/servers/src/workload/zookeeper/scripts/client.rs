@@ -1,6 +1,7 @@
 //! The connections of a script. Nothing that they send is in the history, so it need not be valid.
 
 use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -40,6 +41,8 @@ pub(in crate::workload) struct Script {
     /// The path of its znode.
     pub(super) root: String,
     pub(super) has_ttl: bool,
+    /// The loopback address that its sessions connect from, if not the usual one.
+    pub(super) source: Option<Ipv4Addr>,
     pub(super) rng: Rng,
     pub(super) attempt: Attempt,
 }
@@ -101,7 +104,9 @@ impl Script {
             let node = node.or_else(|| self.rng.choice(self.context.nodes())).unwrap_or_default();
             let deadline = Instant::now() + CONNECTING;
             let opened = async {
-                let mut connection = Connection::open(node, &self.context.addresses[&node], deadline).await?;
+                let mut connection =
+                    Connection::open_from(self.source, node, &self.context.addresses[&node], deadline)
+                        .await?;
                 connection.send(&bytes, deadline).await?;
                 let session = read(&mut &connection.receive(deadline).await?[..])?;
                 Ok::<_, Broken>((connection, session))
@@ -161,6 +166,11 @@ pub(super) struct Client {
 impl Client {
     pub(super) fn node(&self) -> Node {
         self.connection.node
+    }
+
+    /// Its own address, and the server's.
+    pub(super) fn addresses(&self) -> Step<(SocketAddr, SocketAddr)> {
+        self.connection.addresses().map_err(|broken| self.fail("a connection's addresses", broken))
     }
 
     /// A request to go on with its session.

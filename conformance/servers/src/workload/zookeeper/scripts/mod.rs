@@ -93,6 +93,7 @@ impl Scripted for ZooKeeper {
             context: self.context.clone(),
             root: format!("/{name}"),
             has_ttl: self.requests.layout.has_ttl,
+            source: None,
             rng: self.requests.rng.clone(),
             attempt,
         }
