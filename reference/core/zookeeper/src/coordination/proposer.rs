@@ -283,7 +283,7 @@ impl Proposer {
         let count = requests.len();
         let mut txns = Vec::with_capacity(count);
         for request in requests {
-            match self.write(turn, request) {
+            match self.write(turn, typed_by_flags(request)) {
                 Ok(txn) => txns.push(txn),
                 Err(code) => {
                     let failed = txns.len();
@@ -527,6 +527,25 @@ impl Proposer {
     /// When [`expire`](Self::expire) may next return a session.
     pub fn deadline(&self) -> Option<Instant> {
         self.expiry.deadline()
+    }
+}
+
+/// In a multi, ZooKeeper lets the flags overrule the type of a create. The container flag makes a container, and a
+/// `createTTL` without a TTL flag is a plain create.
+fn typed_by_flags(request: Request) -> Request {
+    let is_container = |flags: i32| flags == CreateMode::Container.flags();
+    match request {
+        Request::Create(create) | Request::Create2(create) if is_container(create.flags) => {
+            Request::CreateContainer(create)
+        }
+        Request::CreateTtl(create)
+            if !CreateMode::from_flags(create.flags).is_ok_and(CreateMode::has_ttl) =>
+        {
+            let CreateTtlRequest { path, data, acl, flags, .. } = create;
+            let create = CreateRequest { path, data, acl, flags };
+            if is_container(flags) { Request::CreateContainer(create) } else { Request::Create(create) }
+        }
+        request => request,
     }
 }
 
