@@ -212,13 +212,20 @@ pub(super) async fn containers(s: &mut Script) -> Step {
         let both = multi([timed(name, 1), create(&path(&format!("{name}/a")))]);
         client.gets("a TTL znode with a child", both, "Ok Ok").await?;
     }
+    for (name, request) in [
+        ("flagged", Request::Create(creation(&path("flagged"), Container))),
+        ("flagged2", Request::Create2(creation(&path("flagged2"), Container))),
+    ] {
+        let both = multi([request, create(&path(&format!("{name}/a")))]);
+        client.gets("a container by its flag alone", both, "Ok Ok").await?;
+    }
     client.ok("a long time to live", timed("young", 3_600_000)).await?;
     client.ok("a sequential TTL znode", create_ttl(&path(""), PersistentSequentialWithTtl, 1)).await?;
     client.ok("a container that has never had a child", set(&path("unused"))).await?;
 
     s.attempt.await_stage(Stage::Restarted).await?;
     let mut client = s.open(None).await?;
-    for name in ["full/b", "plain/a", "emptied/a", "orphaned/a"] {
+    for name in ["full/b", "plain/a", "emptied/a", "orphaned/a", "flagged/a", "flagged2/a"] {
         client.ok("a child", delete(&path(name))).await?;
     }
     // Two writes in a row must take less than the time to live.
@@ -370,9 +377,14 @@ pub(super) async fn multi_results(s: &mut Script) -> Step {
     let mut client = s.begin().await?;
     let [path, child] = ["a", "a/b"].map(|name| s.path(name));
     let timed = s.has_ttl.then(|| create_ttl(&path, PersistentWithTtl, TTL_MAX));
-    for first in
-        [Request::Create2(creation(&path, Persistent)), create_as(&path, Container)].into_iter().chain(timed)
-    {
+    // In a multi the flags overrule the type, so the last two are containers too, and get a stat.
+    let creates = [
+        Request::Create2(creation(&path, Persistent)),
+        create_as(&path, Container),
+        Request::Create(creation(&path, Container)),
+        create_ttl(&path, Container, TTL_MAX),
+    ];
+    for first in creates.into_iter().chain(timed) {
         let request = multi([
             first,
             create(&child),
@@ -398,5 +410,9 @@ pub(super) async fn multi_results(s: &mut Script) -> Step {
         ];
         same("the results of a multi", found, Response::Multi(MultiResponse { results }))?;
     }
-    Ok(())
+    let found = client.ok("a createTTL without a TTL flag", multi([create_ttl(&path, Ephemeral, 1)])).await?;
+    let results = vec![OpResult::Create(PathResponse { path: path.clone() })];
+    same("a createTTL without a TTL flag", found, Response::Multi(MultiResponse { results }))?;
+    let owner = client.stat(&path).await?.map(|it| it.ephemeral_owner);
+    same("whether its ephemeral flag counts", owner == Some(client.session.session_id), true)
 }
