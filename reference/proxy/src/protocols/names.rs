@@ -1,5 +1,7 @@
 //! The names of messages and error codes, and the fields that each message has.
 
+use std::sync::LazyLock;
+
 use highwater_jute::OpCode;
 use highwater_jute::quorum::packet;
 use highwater_wire::ErrorCode;
@@ -28,15 +30,21 @@ const PACKETS: &str = "REQUEST PROPOSAL ACK COMMIT PING REVALIDATE SYNC INFORM C
     DIFF TRUNC SNAP OBSERVERINFO LEADERINFO ACKEPOCH INFORMANDACTIVATE";
 
 /// All kinds that have a name: those with requests and responses, or those without.
-pub(crate) fn named(has_sides: bool) -> Vec<(Kind, &'static str)> {
-    if has_sides {
+pub(crate) fn named(has_sides: bool) -> &'static [(Kind, &'static str)] {
+    static WITH_SIDES: LazyLock<Vec<(Kind, &str)>> = LazyLock::new(|| {
         let apis = (0..).map(Kind::Api).zip(APIS.split(' '));
         let operations = OpCode::ALL.iter().map(|op| (Kind::Operation(op.number()), op.name()));
-        return apis.chain(operations).chain([(Kind::Connect, "connect")]).collect();
-    }
-    let others =
-        [(Kind::NewLeaderAck, "NEWLEADER-ACK"), (Kind::Notification, "notification"), (Kind::Event, "event")];
-    (1..).map(Kind::Packet).zip(PACKETS.split(' ')).chain(others).collect()
+        apis.chain(operations).chain([(Kind::Connect, "connect")]).collect()
+    });
+    static WITHOUT_SIDES: LazyLock<Vec<(Kind, &str)>> = LazyLock::new(|| {
+        let others = [
+            (Kind::NewLeaderAck, "NEWLEADER-ACK"),
+            (Kind::Notification, "notification"),
+            (Kind::Event, "event"),
+        ];
+        (1..).map(Kind::Packet).zip(PACKETS.split(' ')).chain(others).collect()
+    });
+    if has_sides { WITH_SIDES.as_slice() } else { WITHOUT_SIDES.as_slice() }
 }
 
 /// ZooKeeper's name for a type of quorum packet.
@@ -46,7 +54,7 @@ pub fn packet_name(kind: i32) -> String {
 
 pub(crate) fn name(kind: Kind) -> String {
     let has_sides = matches!(kind, Kind::Api(_) | Kind::Operation(_) | Kind::Connect);
-    match (named(has_sides).into_iter().find(|(other, _)| *other == kind), kind) {
+    match (named(has_sides).iter().copied().find(|(other, _)| *other == kind), kind) {
         (Some((_, name)), _) => name.to_owned(),
         (None, Kind::Api(key)) => format!("api{key}"),
         (None, other) => format!("{other:?}"),
@@ -56,7 +64,7 @@ pub(crate) fn name(kind: Kind) -> String {
 /// The kind with this name, in any case. Kafka's APIs can also be given by key: `api93`.
 pub(crate) fn kind(name: &str, has_sides: bool) -> Option<Kind> {
     let key = || name.strip_prefix("api")?.parse().ok().filter(|key| has_sides && *key >= 0).map(Kind::Api);
-    let found = named(has_sides).into_iter().find(|(_, other)| other.eq_ignore_ascii_case(name));
+    let found = named(has_sides).iter().copied().find(|(_, other)| other.eq_ignore_ascii_case(name));
     found.map(|(kind, _)| kind).or_else(key)
 }
 

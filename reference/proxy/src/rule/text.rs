@@ -147,7 +147,7 @@ fn kinds(words: &mut Words<'_>) -> Result<(Vec<Kind>, Option<Side>), RuleError> 
             Err(RuleError(format!("{name} is neither a request nor a response: remove that word")))
         }
         (None, None) => {
-            let all = [true, false].into_iter().flat_map(names::named).map(|(_, name)| name);
+            let all = [true, false].into_iter().flat_map(names::named).map(|(_, name)| *name);
             Err(found(Some(name), &format!("{expected}{}", similar(name, all))))
         }
     };

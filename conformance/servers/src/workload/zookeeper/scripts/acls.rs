@@ -193,7 +193,7 @@ pub(super) async fn identities(s: &mut Script) -> Step {
             next.fires("a write that only the superuser sees", set(&path), &[&format!("changed ./{node}")])
                 .await?;
         }
-        next.skip_to_ordinary_xid();
+        next.uses_fixed_xid = false;
         next.gets("an unknown scheme", auth("unknown", "alice"), "AuthFailed").await?;
         eventually!(s, "whether AuthFailed has closed the connection", next.is_closed().await?, true);
     }

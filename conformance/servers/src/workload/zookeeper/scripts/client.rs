@@ -131,6 +131,7 @@ impl Script {
                         transcript,
                         root,
                         xid: behind.len() as i32,
+                        uses_fixed_xid: true,
                         zxid: 0,
                         events: Vec::new(),
                         in_flight: (1..).zip(behind.iter().map(Request::op)).collect(),
@@ -142,11 +143,6 @@ impl Script {
     }
 }
 
-/// The Java client has fixed xids for auth and setWatches, and go-zookeeper numbers them like any other. Scripts do both.
-fn is_ordinary(xid: i32) -> bool {
-    xid % 3 == 2
-}
-
 pub(super) struct Client {
     connection: Connection,
     pub(super) session: ConnectResponse,
@@ -155,6 +151,9 @@ pub(super) struct Client {
     root: String,
     /// That of the last request.
     pub(super) xid: i32,
+    /// Whether the next auth or setWatches has a fixed xid, as from the Java client, or an ordinary one, as from go-zookeeper.
+    /// They take turns.
+    pub(super) uses_fixed_xid: bool,
     /// That of the last response.
     pub(super) zxid: i64,
     /// Each with its zxid.
@@ -236,21 +235,15 @@ impl Client {
         self.next_frame(op, write_body)
     }
 
-    /// Makes the next request one of those that have an ordinary xid whatever their operation is.
-    pub(super) fn skip_to_ordinary_xid(&mut self) {
-        while !is_ordinary(self.xid + 1) {
-            self.xid += 1;
-        }
-    }
-
     fn next_frame(&mut self, op: OpCode, write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
         self.xid += 1;
-        let xid = match op {
-            _ if is_ordinary(self.xid) => self.xid,
-            OpCode::Auth => xid::AUTH,
-            OpCode::SetWatches | OpCode::SetWatches2 => xid::SET_WATCHES,
-            _ => self.xid,
+        let fixed = match op {
+            OpCode::Auth => Some(xid::AUTH),
+            OpCode::SetWatches | OpCode::SetWatches2 => Some(xid::SET_WATCHES),
+            _ => None,
         };
+        let xid = fixed.filter(|_| self.uses_fixed_xid).unwrap_or(self.xid);
+        self.uses_fixed_xid ^= fixed.is_some();
         self.in_flight.push_back((xid, op));
         let mut bytes = Vec::new();
         frame(&mut bytes, |out| {

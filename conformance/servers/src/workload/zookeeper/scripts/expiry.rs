@@ -31,6 +31,14 @@ impl Script {
     }
 }
 
+/// A session with the longest timeout must outlast several short ones.
+fn require_wide_bounds(short: i32, longest: i32) -> Step {
+    if longest / 4 < short {
+        return Err(End::Unsupported("the bounds of session timeouts are too close".to_owned()));
+    }
+    Ok(())
+}
+
 pub(super) async fn timeouts_at_leader(s: &mut Script) -> Step {
     timeouts(s, true).await
 }
@@ -45,9 +53,7 @@ async fn timeouts(s: &mut Script, at_leader: bool) -> Step {
     let (mut reader, node) = (s.begin().await?, s.server(at_leader).await);
     let timeout = SHORT_MS * s.context.slowdown as i32;
     let short = s.connect(node, ConnectRequest { timeout, ..new_session() }).await?.session.timeout;
-    if reader.session.timeout / 4 < short {
-        return Err(End::Unsupported("the bounds of session timeouts are too close".to_owned()));
-    }
+    require_wide_bounds(short, reader.session.timeout)?;
     let in_time = u64::from(short.unsigned_abs()) / 2;
     let shortened = s.open_owner(node, "shortened", i32::MAX).await?;
     let mut shortened = s.resume(&shortened, short).await?;
@@ -194,9 +200,7 @@ pub(super) async fn last_request(s: &mut Script) -> Step {
     s.attempt.set_deadline(2 * PROMPT_MS);
     let mut owner = s.open_owner(learner, "owner", 3 * SHORT_MS / 2 * s.context.slowdown as i32).await?;
     let timeout = Duration::from_millis(owner.session.timeout.unsigned_abs().into());
-    if writer.session.timeout / 4 < owner.session.timeout {
-        return Err(End::Unsupported("the bounds of session timeouts are too close".to_owned()));
-    }
+    require_wide_bounds(owner.session.timeout, writer.session.timeout)?;
     let lasts = lasts_until(s, &mut writer, Instant::now() + timeout / 2).await?;
     same("whether a new session lasts half of its timeout", lasts, true)?;
     let asked = Instant::now();
