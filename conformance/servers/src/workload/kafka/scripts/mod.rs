@@ -46,6 +46,7 @@ mod isr;
 mod isr_changes;
 mod large_passes;
 mod listings;
+mod loading_coordinators;
 mod log_starts;
 mod logs;
 mod lost_broker;
@@ -259,6 +260,7 @@ impl Scripted for Kafka {
         GROUPS => group_leftovers::{deleted_groups, reused_groups};
         GROUPS => group_leftovers::{expired_groups};
         GROUPS => stable_groups::{stable_groups};
+        GROUPS => loading_coordinators::{loading_groups};
         GROUPS => stored_keys::{stored_keys};
         GROUPS => stored_values::{stored_values};
         GROUPS => uniform_assignor::{uniform_targets};
@@ -286,6 +288,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => bursts::{quiet_bursts};
         TRANSACTIONS => producer_limits::{first_producer, last_epoch, last_timeout};
         TRANSACTIONS => transaction_lists::{transaction_lists};
+        TRANSACTIONS => loading_coordinators::{loading_transactions};
         TRANSACTIONS => transaction_versions::{offset_versions, refused_offsets};
         TRANSACTIONS => transaction_writes::{mixed_producers, misdirected_writes};
         TRANSACTIONS => markers::{offset_markers};
