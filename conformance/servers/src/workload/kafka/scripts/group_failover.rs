@@ -11,10 +11,12 @@ use super::consumer_groups::Consumer;
 use super::groups::{Member, with_user_data};
 use super::requests::Request;
 use super::script::{LONG_MS, Script};
+use super::topics::{DELETE, SET};
 use super::transactions::Producer;
 use crate::application::consumer_protocol;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
+use crate::workload::kafka::view::OFFSETS_TOPIC;
 use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, wrong};
 
 /// The stages in which a [moving group](Script::moving_group) has a new coordinator.
@@ -334,6 +336,45 @@ pub(super) async fn refused_group_writes(s: &mut Script) -> Step {
     producer.end(s, true).await?;
     s.await_state("CompleteCommit").await?;
     same("the offsets of a transaction with a refused commit", long.offsets().await?, vec![3, 4])
+}
+
+/// A deletion that the log refuses leaves the group as it was, and succeeds later.
+/// This needs a single broker, on which no other script has a long name.
+pub(super) async fn refused_deletions(s: &mut Script) -> Step {
+    /// The other scripts' batches are smaller.
+    const BATCH_BYTES: usize = 30_000;
+    const REFUSED: ErrorCode = ErrorCode::UNKNOWN_SERVER_ERROR;
+
+    async fn refuses(s: &mut Script) -> Step {
+        async fn is_intact(s: &mut Script, api: &str) -> Step {
+            let step = format!("a group after a refused {api}");
+            same(&step, &*s.ok(&step, s.describe_group()).await?.group_state, "Empty")?;
+            same(&step, s.ok(&step, s.fetch_offset(true)).await?, vec![(0, 1, 0, String::new())])
+        }
+        let step = "a record above max.message.bytes";
+        s.until(step, s.commit(1, ""), REFUSED).await?;
+        s.gets(step, s.delete_offset(), REFUSED).await?;
+        is_intact(s, "OffsetDelete").await?;
+        s.gets(step, s.delete_group(), REFUSED).await?;
+        is_intact(s, "DeleteGroups").await
+    }
+
+    // In a later attempt, offsets are kept for only a minute.
+    s.attempt.set_deadline(50_000);
+    s.create_group(1).await?;
+    // Each record has the name of its group, so not even a tombstone fits.
+    let mut long = s.other_group(&"n".repeat(BATCH_BYTES)).await?;
+    let (mut log, key) = (s.internal_topic(OFFSETS_TOPIC), "max.message.bytes");
+    log.ok("the offsets' log", log.alter(SET, key, &BATCH_BYTES.to_string())).await?;
+    let result = refuses(&mut long).await;
+    result.and(log.ok("the offsets' log", log.alter(DELETE, key, "")).await)?;
+    eventually!(
+        s,
+        "the result of DeleteGroups once its records fit",
+        long.ask("an empty group", long.delete_group(), ErrorCode::NONE).await?.0,
+        ErrorCode::NONE
+    );
+    same("the offsets after a deletion that was refused at first", long.offsets().await?, vec![])
 }
 
 /// Each coordinator finds the groups as the last one left them, and changes their members and protocols.

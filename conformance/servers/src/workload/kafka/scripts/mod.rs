@@ -325,6 +325,7 @@ impl Scripted for Kafka {
 /// These come after [`super::last_settings`] has changed the cluster.
 pub(super) const LAST_SCRIPTS: Table<Script> = table! {
     GROUPS => expiry::{aged_offsets};
+    GROUPS => group_failover::{refused_deletions};
     GROUPS => lowered_limits::{lowered_classic_group_size, lowered_consumer_group_size};
     TRANSACTIONS => expiry::{forgotten_producer};
     TRANSACTIONS => stored_transactions::{oversized_transaction};
