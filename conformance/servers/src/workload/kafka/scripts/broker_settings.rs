@@ -94,9 +94,19 @@ pub(super) async fn initial_delay(s: &mut Script) -> Step {
     let [mut first, mut second] = [(); 2].map(|()| Member::new(&one, None));
     // If one misses the other on a slow machine, this ends its wait.
     (first.join.rebalance_timeout_ms, second.join.rebalance_timeout_ms) = (5 * delay, 5 * delay);
+    let mut patient = s.other_group("patient").await?;
     let began = Instant::now();
-    tokio::try_join!(first.join(&mut one), second.join(&mut other))?;
-    has_taken("the join of two members", began, 2 * delay)
+    let pair = async {
+        tokio::try_join!(first.join(&mut one), second.join(&mut other))?;
+        has_taken("the join of two members", began, 2 * delay)
+    };
+    // The wait ends once no member comes, long before these rebalance timeouts. Each leaves, in case it has missed the other.
+    async fn visit(mut s: Script) -> Step {
+        let mut member = Member::new(&s, None);
+        member.join(&mut s).await?;
+        s.ok("a member", member.leave()).await
+    }
+    tokio::try_join!(pair, visit(patient.fork()), visit(patient)).map(drop)
 }
 
 pub(super) async fn group_limits(s: &mut Script) -> Step {
