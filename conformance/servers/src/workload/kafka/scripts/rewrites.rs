@@ -20,6 +20,9 @@ const OFFSET_DELTA: usize = batch::HEADER_SIZE + 4;
 const LAST_OFFSET_DELTA: usize = 26;
 const COUNT: usize = batch::HEADER_SIZE - 1;
 
+/// Where a batch has its length, which counts the bytes after it.
+const LENGTH: std::ops::Range<usize> = 8..batch::SIZE_FIELD_END;
+
 /// A batch keeps its producer and its timestamps in the topic's codec, and with corrected offsets.
 pub(super) async fn recompression(s: &mut Script) -> Step {
     s.create(&[("compression.type", "uncompressed"), ("max.message.bytes", "1000")]).await?;
@@ -140,6 +143,65 @@ pub(super) async fn topic_codecs(s: &mut Script) -> Step {
     same("the committed keys", s.keys(true).await?.as_str(), "")
 }
 
+/// The batch with this after its header, and with a correct length and checksum.
+fn refilled(bytes: &[u8], payload: &[u8]) -> Vec<u8> {
+    let mut bytes = [&bytes[..batch::HEADER_SIZE], payload].concat();
+    let length = (bytes.len() - LENGTH.end) as u32;
+    bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
+    batch::seal(&mut bytes);
+    bytes
+}
+
+/// Records with one wrong field each. As a varint, a small number is doubled, and 1 stands for -1.
+fn malformed_records() -> [(&'static str, Vec<u8>); 12] {
+    // The attributes and both deltas, a key or value of one byte, and no headers.
+    const START: &[u8] = &[0, 0, 0];
+    const FIELD: &[u8] = &[2, b'k'];
+    const END: &[u8] = &[0];
+    const OVERLONG: &[u8] = &[40, b'k'];
+    let record = |fields: &[&[u8]]| [vec![2 * fields.concat().len() as u8], fields.concat()].concat();
+    let sized = |length: u8| [&[length][..], START, FIELD, FIELD, END].concat();
+    [
+        ("a record that is longer than its length", sized(14)),
+        ("a record that ends after its batch", sized(18)),
+        ("a record with a negative length", sized(15)),
+        ("a byte after a record's headers", record(&[START, FIELD, FIELD, END, END])),
+        ("a key that ends after its record", record(&[START, OVERLONG, FIELD, END])),
+        ("a value that ends after its record", record(&[START, FIELD, OVERLONG, END])),
+        ("a negative number of headers", record(&[START, FIELD, FIELD, &[1]])),
+        ("fewer headers than a record counts", record(&[START, FIELD, FIELD, &[4], FIELD, FIELD])),
+        ("a header with a null key", record(&[START, FIELD, FIELD, &[2, 1], FIELD])),
+        ("a header that ends after its record", record(&[START, FIELD, FIELD, &[2], FIELD, OVERLONG])),
+        ("a varint of six bytes", record(&[START, &[0x82], &[0x80; 4], &[0, b'k'], FIELD, END])),
+        ("a varlong of eleven bytes", record(&[&[0], &[0x80; 10], &[0, 0], FIELD, FIELD, END])),
+    ]
+}
+
+/// A consumer could not get past any of these. Kafka reads a compressed record whole only if the topic has another codec.
+async fn refuse_malformed(s: &mut Script) -> Step {
+    let (valid, invalid) = (batch_of("k", &[now()]), ErrorCode::INVALID_RECORD);
+    for (step, record) in malformed_records() {
+        for codec in [Codec::None, Codec::Gzip] {
+            s.gets(step, s.produce(compressed(refilled(&valid, &record), codec)), invalid).await?;
+        }
+    }
+    for (step, count, last_offset_delta) in [
+        ("a batch without records", 0_i32, 0_i32),
+        ("a batch without offsets", 0, -1),
+        ("a negative number of records", -1, 0),
+    ] {
+        let mut header = valid.clone();
+        header[COUNT - 3..=COUNT].copy_from_slice(&count.to_be_bytes());
+        header[LAST_OFFSET_DELTA - 3..=LAST_OFFSET_DELTA].copy_from_slice(&last_offset_delta.to_be_bytes());
+        s.gets(step, s.produce(refilled(&header, &[])), invalid).await?;
+    }
+    for time in [None, Some(now())] {
+        let message = records::message(0, 0, time, Some(b"k"), Some(&[b'v'; 100]));
+        s.gets("a message in an old format", s.produce(message), invalid).await?;
+    }
+    Ok(())
+}
+
 /// Every record is checked, whatever the header says and however the batch is rewritten.
 pub(super) async fn checked_records(s: &mut Script) -> Step {
     s.create(&[
@@ -174,6 +236,7 @@ pub(super) async fn checked_records(s: &mut Script) -> Step {
     ] {
         same("the offset of a refused batch", s.gets(step, s.produce(bytes), code).await?.base_offset, -1)?;
     }
+    refuse_malformed(s).await?;
     // A partial batch after a whole one is dropped, and a record without a timestamp is within any limit.
     s.append(s.produce([&valid[..], &valid[..100]].concat()), 0).await?;
     s.append(s.produce(batch_of("timeless", &[-1])), 2).await?;
@@ -214,7 +277,23 @@ pub(super) async fn unreadable_batches(s: &mut Script) -> Step {
         batch::seal(&mut bytes);
         bytes
     };
+    let sized = |length: i32| {
+        let mut bytes = from(1);
+        bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
+        bytes
+    };
+    let cut = |codec, lost: usize| {
+        let bytes = compressed(from(1), codec);
+        refilled(&bytes, &bytes[batch::HEADER_SIZE..bytes.len() - lost])
+    };
     let invalid = [
+        ("a negative length", sized(-1)),
+        ("a length that ends within its header", sized(20)),
+        // All of its records can be read before the error shows.
+        ("half a gzip trailer", cut(Codec::Gzip, 4)),
+        ("a part of a snappy block", cut(Codec::Snappy, 1)),
+        ("a part of an LZ4 block", cut(Codec::Lz4, 8)),
+        ("a part of a Zstandard block", cut(Codec::Zstd, 8)),
         ("an unknown codec", changed(CODEC, 7)),
         ("an unknown format", changed(MAGIC, 3)),
         ("a second batch in an unknown format", [from(1), changed(MAGIC, 3)].concat()),
