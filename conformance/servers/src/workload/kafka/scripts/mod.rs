@@ -163,6 +163,7 @@ impl Scripted for Kafka {
         RECORDS => connections::{pipelining, session_updates, large_requests};
         RECORDS => slow_readers::{unread_responses, overtaken_fetches};
         RECORDS => rewrites::{unreadable_batches};
+        RECORDS => rewrites::{extreme_records};
         RECORDS => codec_formats::{codec_formats, large_payloads};
         RECORDS => names::{unusual_names};
         RECORDS => frames::{invalid_frames, last_writes, last_response};

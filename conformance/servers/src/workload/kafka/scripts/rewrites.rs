@@ -1,7 +1,8 @@
 //! Scripts about batches that the leader changes before it appends them.
 
+use highwater_client::codec::{DECOMPRESSED_MAX, decompress};
 use highwater_conformance_history::kafka::MAX_TIMESTAMP;
-use highwater_core::batch::{self, BatchBuilder, Codec};
+use highwater_core::batch::{self, BatchBuilder, Codec, Records};
 use highwater_wire::ErrorCode;
 
 use super::records::{FILLER, batch_from, batch_of, compressed, decode};
@@ -12,9 +13,6 @@ use crate::client::now;
 use crate::records::{self, Decoded};
 use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
-
-/// Where a batch of [`batch_from`] has its first record's offset delta.
-const OFFSET_DELTA: usize = batch::HEADER_SIZE + 4;
 
 /// The last bytes of a header's last offset delta, and of its number of records.
 const LAST_OFFSET_DELTA: usize = 26;
@@ -72,18 +70,28 @@ pub(super) async fn append_time(s: &mut Script) -> Step {
 
 /// Kafka 4.3.1 corrects the offsets only if the topic has another codec.
 fn misnumbered(mut bytes: Vec<u8>, codec: Codec) -> Vec<u8> {
-    bytes[OFFSET_DELTA] = 10;
+    // The first record's length is followed by its attributes, a timestamp delta of 0, and its offset delta.
+    let length_bytes = 1 + bytes[batch::HEADER_SIZE..].iter().take_while(|byte| **byte >= 0x80).count();
+    bytes[batch::HEADER_SIZE + length_bytes + 2] = 10;
     batch::seal(&mut bytes);
     compressed(bytes, codec)
 }
 
-/// Each record's offset from `base`, its timestamp, and its key, value and first header.
+/// Each record's offset from `base`, its timestamp, and its key, value and headers.
 pub(super) fn contents(bytes: &[u8], base: i64) -> Result<Vec<String>, String> {
     let mut all = Vec::new();
     records::decode(bytes, &mut |it: Decoded<'_>| {
-        all.push(format!("{:?}", (it.offset.wrapping_sub(base), it.time, it.key, it.header, it.value)));
+        all.push(format!("{:?}", (it.offset.wrapping_sub(base), it.time, it.key, it.value)));
         Ok(())
     })?;
+    let mut lines = all.iter_mut();
+    for one in batch::batches(bytes).map_while(Result::ok).filter(|it| !it.header().is_control()) {
+        let payload = decompress(one.header().codec(), one.payload(), DECOMPRESSED_MAX);
+        let payload = payload.map_err(|error| error.to_string())?;
+        for (record, line) in Records::new(one.header(), &payload).flatten().zip(&mut lines) {
+            line.extend(record.headers.iter().map(|it| format!(" {:?}", (it.key, it.value))));
+        }
+    }
     Ok(all)
 }
 
@@ -141,6 +149,65 @@ pub(super) async fn topic_codecs(s: &mut Script) -> Step {
     producer.end(s, false).await?;
     s.await_stable().await?;
     same("the committed keys", s.keys(true).await?.as_str(), "")
+}
+
+/// No leader has this epoch. Some clients leave another value than -1 in their batches.
+const FOREIGN_EPOCH: i32 = 1_000_000;
+
+/// Valid batches with the least that a record and a header can take, and with fields at each width of a varint.
+fn extreme_batches(time: i64) -> [(&'static str, Vec<u8>); 5] {
+    let [mut least, mut bare, mut named, mut spread, mut wide] =
+        std::array::from_fn(|_| BatchBuilder::new(0, FOREIGN_EPOCH));
+    for _ in 0..3 {
+        least.record(time, None, None);
+    }
+    bare.record_with_headers(time, None, None, &[("", None); 3]);
+    let keys = Vec::from_iter((0..65).map(|count| "é".repeat(count)));
+    let headers = Vec::from_iter(keys.iter().map(|key| (key.as_str(), Some(key.as_bytes()))));
+    // With 65 records, the last offset delta takes two bytes too.
+    for count in 0..65 {
+        named.record_with_headers(
+            time,
+            Some(b""),
+            None,
+            &headers[..if count == 64 { 65 } else { count % 3 }],
+        );
+    }
+    let ages = [6, 13, 20, 27, 34].into_iter().flat_map(|bits| [1_i64 << bits, (1_i64 << bits) + 1]);
+    for age in std::iter::once(0).chain(ages) {
+        spread.record((time - age).max(0), None, Some(b"v"));
+    }
+    // The last takes several blocks of snappy.
+    for size in [63, 64, 8191, 8192, 40_000] {
+        let value = Vec::from_iter((0..size).map(|place: u32| (place % 251) as u8));
+        wide.record(time, Some(&value[..63]), Some(&value));
+    }
+    [
+        ("the smallest records", least),
+        ("the smallest headers", bare),
+        ("many records and headers", named),
+        ("timestamps far apart", spread),
+        ("values of each width", wide),
+    ]
+    .map(|(name, builder)| (name, builder.build()))
+}
+
+/// Each field of a record stays as it is, whether the leader keeps the batch, compresses it or numbers it anew.
+pub(super) async fn extreme_records(s: &mut Script) -> Step {
+    s.create_as(s.topic(1, 1, &[("compression.type", "snappy")])).await?;
+    for (step, plain) in extreme_batches(now()) {
+        let expected = contents(&plain, 0);
+        for bytes in [compressed(plain.clone(), Codec::Snappy), misnumbered(plain.clone(), Codec::Lz4), plain]
+        {
+            let offset = s.ok(step, s.produce(bytes)).await?.base_offset;
+            let data = s.read(step, s.fetch(offset)).await?;
+            let found = contents(data.records.as_deref().unwrap_or_default(), offset);
+            same(&format!("the stored fields of {step}"), &found, &expected)?;
+            let epoch = whole_batches(&data).next().map(|it| it.header().leader_epoch);
+            same("whether a batch keeps its producer's leader epoch", epoch == Some(FOREIGN_EPOCH), false)?;
+        }
+    }
+    Ok(())
 }
 
 /// The batch with this after its header, and with a correct length and checksum.
