@@ -1,9 +1,12 @@
 //! Scripts about batches that the leader changes before it appends them.
 
+use std::io::Write;
+
 use highwater_client::codec::{DECOMPRESSED_MAX, decompress};
 use highwater_conformance_history::kafka::MAX_TIMESTAMP;
 use highwater_core::batch::{self, BatchBuilder, Codec, Records};
 use highwater_wire::ErrorCode;
+use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
 
 use super::records::{FILLER, batch_from, batch_of, compressed, decode};
 use super::script::{HOUR_MS, LONG_MS, Script};
@@ -328,6 +331,14 @@ pub(super) async fn garbled_neighbour(s: &mut Script) -> Step {
     same("which of two compressed batches are stored", sorted(stored), vec![(0, false), (1, true)])
 }
 
+/// A valid LZ4 frame, which Kafka's Java consumer cannot read.
+fn with_linked_blocks(plain: Vec<u8>) -> Vec<u8> {
+    let mut encoder =
+        FrameEncoder::with_frame_info(FrameInfo::new().block_mode(BlockMode::Linked), Vec::new());
+    encoder.write_all(&plain[batch::HEADER_SIZE..]).expect("a write to memory");
+    refilled(&compressed(plain, Codec::Lz4), &encoder.finish().expect("a write to memory"))
+}
+
 /// None of these adds a record, whatever its error is.
 pub(super) async fn unreadable_batches(s: &mut Script) -> Step {
     /// Places in a batch: its format, and the low byte of its attributes.
@@ -361,6 +372,8 @@ pub(super) async fn unreadable_batches(s: &mut Script) -> Step {
         ("a part of a snappy block", cut(Codec::Snappy, 1)),
         ("a part of an LZ4 block", cut(Codec::Lz4, 8)),
         ("a part of a Zstandard block", cut(Codec::Zstd, 8)),
+        ("an LZ4 frame without its end mark", cut(Codec::Lz4, 4)),
+        ("linked LZ4 blocks", with_linked_blocks(from(1))),
         ("an unknown codec", changed(CODEC, 7)),
         ("an unknown format", changed(MAGIC, 3)),
         ("a second batch in an unknown format", [from(1), changed(MAGIC, 3)].concat()),
