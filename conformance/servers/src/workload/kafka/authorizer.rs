@@ -19,10 +19,13 @@ use crate::workload::{Completed, Nemesis, Reason, Stop, Workload};
 const CLASS: &str = "authorizer.class.name";
 const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
+/// No client has this principal. A script names it in an envelope.
+pub(super) const SUPER_USER: &str = "User:nobody";
+
 const SETTINGS: [(&str, &str); 5] = [
     (CLASS, STANDARD),
     ("allow.everyone.if.no.acl.found", "true"),
-    ("super.users", "User:nobody"),
+    ("super.users", SUPER_USER),
     // Kafka 4.3.1 also takes it for the timeout of a change of ACLs, and with -1 gives no response.
     ("connections.max.idle.ms", "600000"),
     (OFFSET_RETENTION.0, "60"),

@@ -1,6 +1,7 @@
 //! Scripts about which ACLs an [authorizer](crate::workload::kafka::authorizer) stores, and to whom they apply (KIP-140, KIP-290).
 
 use std::fmt;
+use std::net::Ipv4Addr;
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_wire::acl::AclOperation::{self, All, Describe, Read, Write};
@@ -20,7 +21,7 @@ const ANONYMOUS: &str = "User:ANONYMOUS";
 const STRANGER: &str = "User:stranger";
 
 /// Reserved for documentation, so no client has it.
-const OTHER_HOST: &str = "192.0.2.1";
+pub(super) const OTHER_HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 const DENIED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 
@@ -59,6 +60,11 @@ impl Acl {
     pub(in crate::workload::kafka) fn any(name: &str) -> Self {
         let any = Self::new(AclPermissionType::Any, AclOperation::Any, ResourceType::Any, name);
         Self { pattern: PatternType::Any, principal: "".into(), host: "".into(), ..any }
+    }
+
+    /// The same ACL for another principal, at [`OTHER_HOST`].
+    pub(super) fn for_remote(self, principal: &str) -> Self {
+        Self { principal: principal.into(), host: OTHER_HOST.to_string().into(), ..self }
     }
 
     fn read([resource, pattern, operation, permission]: [i8; 4], [name, principal, host]: [&Str; 3]) -> Self {
@@ -149,7 +155,7 @@ pub(super) async fn acl_filters(s: &mut Script) -> Step {
         Acl { resource: Group, ..first.clone() },
         Acl { pattern: Prefixed, ..first.clone() },
         Acl { principal: STRANGER.into(), ..first.clone() },
-        Acl { host: OTHER_HOST.into(), ..first.clone() },
+        Acl { host: OTHER_HOST.to_string().into(), ..first.clone() },
         Acl { operation: All, ..first.clone() },
         Acl { permission: Deny, ..first.clone() },
         Acl { name: prefix.clone(), pattern: Prefixed, ..first.clone() },
@@ -161,7 +167,7 @@ pub(super) async fn acl_filters(s: &mut Script) -> Step {
         ("a resource type", Acl { resource: Group, ..any.clone() }, &[1]),
         ("a pattern type", Acl { pattern: Prefixed, ..any.clone() }, &[2]),
         ("a principal", Acl { principal: STRANGER.into(), ..any.clone() }, &[3]),
-        ("a host", Acl { host: OTHER_HOST.into(), ..any.clone() }, &[4]),
+        ("a host", Acl { host: OTHER_HOST.to_string().into(), ..any.clone() }, &[4]),
         ("the operation ALL", Acl { operation: All, ..any.clone() }, &[5]),
         ("a permission type", Acl { permission: Deny, ..any.clone() }, &[6]),
         ("an operation that is only implied", Acl { operation: Describe, ..any.clone() }, &[]),
@@ -214,7 +220,7 @@ pub(super) async fn acl_patterns(s: &mut Script) -> Step {
     let (allow, deny) = (|name| Acl::new(Allow, All, Topic, name), |name| Acl::new(Deny, All, Topic, name));
     let prefixed = |acl| Acl { pattern: Prefixed, ..acl };
     let of = |principal: &str, acl| Acl { principal: principal.into(), ..acl };
-    let elsewhere = |acl| Acl { host: OTHER_HOST.into(), ..acl };
+    let elsewhere = |acl| Acl { host: OTHER_HOST.to_string().into(), ..acl };
     let cases = [
         ("a denied prefix", vec![prefixed(deny(prefix))], DENIED),
         ("a denied prefix that is the whole name", vec![prefixed(deny(name))], DENIED),

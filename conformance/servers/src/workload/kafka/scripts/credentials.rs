@@ -66,6 +66,12 @@ fn user(s: &Script, suffix: &str) -> Str {
     }
 }
 
+/// Deletes a credential that nobody has.
+pub(super) fn deleting_credential(s: &Script) -> AlterUserScramCredentialsRequest {
+    let deletions = vec![ScramCredentialDeletion { name: user(s, "unknown"), mechanism: SHA_256 }];
+    AlterUserScramCredentialsRequest { deletions, ..Default::default() }
+}
+
 async fn alter(s: &mut Script, changes: &[Change], known: &mut Credentials) -> Step {
     let (mut request, mut expected) = (AlterUserScramCredentialsRequest::default(), BTreeMap::new());
     for &(suffix, mechanism, iterations, code) in changes {

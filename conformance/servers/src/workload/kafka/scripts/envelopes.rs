@@ -22,7 +22,7 @@ const PRINCIPAL: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
 
 const CORRELATION: i32 = 4711;
 
-fn envelope<R: Request>(request: &R, version: i16) -> Step<EnvelopeRequest> {
+pub(super) fn envelope<R: Request>(request: &R, version: i16) -> Step<EnvelopeRequest> {
     let frame = Frame::request(request, version, CORRELATION, Some("forwarded".into()));
     let frame = frame.map_err(|error| End::Unsupported(error.to_string()))?;
     Ok(EnvelopeRequest {
@@ -33,13 +33,21 @@ fn envelope<R: Request>(request: &R, version: i16) -> Step<EnvelopeRequest> {
 }
 
 impl Admin {
+    /// Sends an envelope, and returns the response inside its own.
+    pub(super) async fn relay<R: Request>(
+        &mut self,
+        outer: EnvelopeRequest,
+        version: i16,
+    ) -> Step<R::Response> {
+        let step = format!("{:?} v{version} in an envelope", R::API_KEY);
+        let inner = self.ok(&step, outer).await?.response_data.unwrap_or_default();
+        same(&format!("the correlation id of {step}"), correlation_of(&inner).ok(), Some(CORRELATION))?;
+        decode_response::<R>(version, inner).map_err(|error| wrong(&step, &error, &"a response"))
+    }
+
     /// The error of a forwarded request is inside the envelope.
     async fn forward<R: Request>(&mut self, request: R, version: i16, expected: ErrorCode) -> Step {
-        let step = format!("{:?} v{version} in an envelope", R::API_KEY);
-        let inner = self.ok(&step, envelope(&request, version)?).await?.response_data.unwrap_or_default();
-        same(&format!("the correlation id of {step}"), correlation_of(&inner).ok(), Some(CORRELATION))?;
-        let response =
-            decode_response::<R>(version, inner).map_err(|error| wrong(&step, &error, &"a response"))?;
+        let response = self.relay::<R>(envelope(&request, version)?, version).await?;
         has_code::<R>("an envelope", response, expected)
     }
 }

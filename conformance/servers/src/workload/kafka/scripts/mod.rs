@@ -61,6 +61,7 @@ mod old_transactions;
 mod own_settings;
 mod pairs;
 mod pending_offsets;
+mod principals;
 mod producer_limits;
 mod producer_snapshots;
 mod producer_states;
@@ -349,6 +350,7 @@ pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
 pub(super) const ACL_SCRIPTS: Table<Script> = table! {
     ACLS => acls::{acl_filters, invalid_acls, acl_patterns, stored_acls};
     ACLS => authorization::{topic_permissions, group_permissions, transaction_permissions, cluster_permissions};
+    ACLS => principals::{forwarded_principals};
 };
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {

@@ -50,6 +50,11 @@ pub(super) fn altering(
     AlterClientQuotasRequest { entries: entries.collect(), validate_only }
 }
 
+/// A valid change that is only validated.
+pub(super) fn validating_quota(s: &Script) -> AlterClientQuotasRequest {
+    altering(&[(&[(CLIENT, Some(&*s.name))], &[(PRODUCE, Some(1e9))])], true)
+}
+
 fn describing(filter: &[(&str, i8, Option<&str>)], strict: bool) -> DescribeClientQuotasRequest {
     let components = filter.iter().map(|&(kind, match_type, name)| ComponentData {
         entity_type: kind.into(),

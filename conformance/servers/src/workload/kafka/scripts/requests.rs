@@ -116,6 +116,7 @@ requests! {
     RemoveRaftVoterRequest, Any, 0, m::RemoveRaftVoterResponse, first!();
     UpdateRaftVoterRequest, Any, 0, m::UpdateRaftVoterResponse, first!();
 
+    UnregisterBrokerRequest, Any, 0, m::UnregisterBrokerResponse, first!();
     DescribeClientQuotasRequest, Any, 1, m::DescribeClientQuotasResponse, first!();
     AlterClientQuotasRequest, Any, 1, m::AlterClientQuotasResponse, |it| Some((any_error(0, it.entries.iter().map(|one| one.error_code)), it));
     DescribeUserScramCredentialsRequest, Any, 0, m::DescribeUserScramCredentialsResponse, first!();
