@@ -3,27 +3,31 @@
 //! A request that is allowed may fail for any other reason, so most name a member or a producer that does not exist.
 
 use highwater_conformance_history::kafka::LATEST;
-use highwater_wire::ErrorCode;
 use highwater_wire::acl::AclOperation::{
     self, All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
 use highwater_wire::acl::AclPermissionType::{Allow, Deny};
 use highwater_wire::acl::ResourceType::{self, Cluster, Group, Topic, TransactionalId};
-use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;
+use highwater_wire::messages::delete_topics::request::DeleteTopicState;
+use highwater_wire::messages::describe_topic_partitions::request::{Cursor, TopicRequest};
+use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{
     AlterConfigsRequest, ConsumerGroupHeartbeatRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DescribeClientQuotasRequest, DescribeGroupsRequest, DescribeTopicPartitionsRequest,
+    DeleteTopicsRequest, DescribeClientQuotasRequest, DescribeGroupsRequest, DescribeTopicPartitionsRequest,
     DescribeTransactionsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
     ListTransactionsRequest, MetadataRequest, ProduceRequest, alter_configs,
 };
+use highwater_wire::{ErrorCode, Uuid};
 
 use super::acls::Acl;
 use super::cluster::BROKER;
 use super::groups::Member;
+use super::records::BY_NAME;
 use super::requests::Request;
 use super::script::{Boxed, LONG_MS, Script};
 use super::topics::{SET, creating};
 use super::transactions::Producer;
+use crate::workload::kafka::AUTO_CREATION;
 use crate::workload::kafka::admin::{GROUP, TOPIC};
 use crate::workload::kafka::commits::{GROUP_KEY, TRANSACTION_KEY};
 use crate::workload::kafka::topic_settings::{altering, describing};
@@ -32,8 +36,10 @@ use crate::workload::scripts::{Step, same, wrong};
 /// Stands for the highest version of a request.
 const NEWEST: i16 = i16::MAX;
 
+const DENIED: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+
 const DENIALS: [(ResourceType, ErrorCode); 4] = [
-    (Topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+    (Topic, DENIED),
     (Group, ErrorCode::GROUP_AUTHORIZATION_FAILED),
     (TransactionalId, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
     (Cluster, ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
@@ -118,6 +124,44 @@ impl Permissions {
                 Err(wrong(step, &format_args!("{code}"), &format_args!("a denial of the {}", self.resource)))
             }
         }
+    }
+
+    /// Only a client that may describe the topic learns its id from its name, or its name from its id.
+    async fn try_references(self, s: &mut Script) -> Step {
+        let (name, id, is_visible) = (s.name.clone(), s.partition.id, self.allows(Describe));
+        for (by_id, given_name, given_id) in [(false, Some(name.clone()), Uuid::ZERO), (true, None, id)] {
+            let topic = MetadataRequestTopic { name: given_name.clone(), topic_id: given_id };
+            let step = self.step(if by_id { "a topic's id" } else { "a topic's name" });
+            let request = MetadataRequest { topics: Some(vec![topic]), ..s.metadata() };
+            let it = s.gets(&step, request, if is_visible { ErrorCode::NONE } else { DENIED }).await?;
+            same(
+                &format!("the name, id and presence of partitions in Metadata for {step}"),
+                (it.name, it.topic_id, !it.partitions.is_empty()),
+                if is_visible {
+                    (Some(name.clone()), id, true)
+                } else {
+                    (given_name.clone(), given_id, false)
+                },
+            )?;
+            // A deletion by name also needs Describe.
+            if self.allows(Delete) && (by_id || is_visible) {
+                continue;
+            }
+            let topics = vec![DeleteTopicState { name: given_name, topic_id: given_id }];
+            let all = s.whole(&step, DeleteTopicsRequest { topics, ..s.delete_topic() }).await?.responses;
+            same(
+                &format!("the error, name and id in DeleteTopics for {step}"),
+                Vec::from_iter(all.into_iter().map(|it| (it.error_code, it.name, it.topic_id))),
+                vec![(DENIED.0, (is_visible || !by_id).then(|| name.clone()), given_id)],
+            )?;
+        }
+        let cursor = Some(Cursor { topic_name: name.clone(), partition_index: 0 });
+        let request =
+            DescribeTopicPartitionsRequest { topics: Vec::new(), response_partition_limit: 1, cursor };
+        let listed = s.whole("all topics", request).await?.topics;
+        let own = listed.iter().find(|it| it.name.as_ref() == Some(&name));
+        let found = own.map(|it| it.topic_authorized_operations);
+        same(&self.step("the operations on a page of all topics"), found, is_visible.then(|| self.bits()))
     }
 
     /// Each way to read or change its settings. Nothing is changed.
@@ -213,6 +257,7 @@ pub(super) async fn topic_permissions(s: &mut Script) -> Step {
         if !it.allows(Delete) {
             it.require(s, Delete, &[5, NEWEST], s.delete_topic()).await?;
         }
+        it.try_references(s).await?;
 
         let all = MetadataRequest { topics: None, include_topic_authorized_operations: true, ..s.metadata() };
         let listed =
@@ -225,6 +270,40 @@ pub(super) async fn topic_permissions(s: &mut Script) -> Step {
     s.lift_acls().await?;
     same("the end of a log after denied writes", s.offset(LATEST).await?, written)?;
     s.ok("a topic without ACLs", s.delete_topic()).await
+}
+
+/// A denial comes before the lookup, so it does not show that a topic is missing. It also keeps Metadata from creating one.
+pub(super) async fn missing_topic_permissions(s: &mut Script) -> Step {
+    s.needs_setting(AUTO_CREATION)?;
+    let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+    for it in Permissions::each(Topic) {
+        it.apply(s).await?;
+        it.require(s, Write, &[BY_NAME], s.produce_one("k")).await?;
+        it.require(s, Read, &[BY_NAME], s.fetch(0)).await?;
+        it.require(s, Read, &[NEWEST], s.describe_producers()).await?;
+        it.require(s, Describe, &[NEWEST], s.look_up(LATEST, -1)).await?;
+        it.require(s, Delete, &[NEWEST], s.delete_records(0)).await?;
+
+        let (step, code) = (it.step("a missing topic"), if it.allows(Describe) { unknown } else { DENIED });
+        s.gets(&step, s.metadata(), code).await?;
+        s.version = Some(5);
+        s.gets(&step, s.delete_topic(), code).await?;
+        if !(it.allows(Describe) && it.allows(Create)) {
+            let request = MetadataRequest { allow_auto_topic_creation: true, ..s.metadata() };
+            s.gets(&it.step("a creation on demand"), request, DENIED).await?;
+        }
+        if it.allows(Create) {
+            let request = CreateTopicsRequest { validate_only: true, ..creating(s.topic(1, 1, &[])) };
+            let new = s.ok(&step, request).await?;
+            same(
+                &it.step("the error and presence of a new topic's settings"),
+                (new.topic_config_error_code, new.configs.is_some_and(|all| !all.is_empty())),
+                if it.allows(DescribeConfigs) { (0, true) } else { (DENIED.0, false) },
+            )?;
+        }
+    }
+    s.lift_acls().await?;
+    s.gets("a topic whose creation was denied", s.metadata(), unknown).await.map(drop)
 }
 
 pub(super) async fn group_permissions(s: &mut Script) -> Step {

@@ -350,6 +350,7 @@ pub(super) const SETTING_SCRIPTS: Table<Script> = table! {
 pub(super) const ACL_SCRIPTS: Table<Script> = table! {
     ACLS => acls::{acl_filters, invalid_acls, acl_patterns, stored_acls};
     ACLS => authorization::{topic_permissions, group_permissions, transaction_permissions, cluster_permissions};
+    ACLS => authorization::{missing_topic_permissions};
     ACLS => principals::{forwarded_principals};
 };
 
