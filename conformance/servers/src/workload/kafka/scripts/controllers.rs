@@ -1,19 +1,23 @@
 //! A script for admin clients that bootstrap from the controllers, and so pass no broker (KIP-919).
 
 use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::alter_configs::request::AlterConfigsResource;
 use highwater_wire::messages::describe_quorum::response::PartitionData as Quorum;
 use highwater_wire::messages::{
-    AlterPartitionReassignmentsRequest, DescribeClusterRequest, ListPartitionReassignmentsRequest,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, DescribeClusterRequest,
+    ListPartitionReassignmentsRequest,
 };
 use highwater_wire::{ApiKey, ErrorCode};
 
 use super::cluster::CONTROLLER;
+use super::credentials::deleting_credential;
+use super::quotas::validating_quota;
 use super::requests::Request;
 use super::script::{LONG_MS, Script, needs, same_code};
 use super::topics::{PREFERRED, SET, TIMEOUT_MS, creating};
 use crate::features::api_versions;
 use crate::wire::describe_quorum;
-use crate::workload::kafka::admin::TOPIC;
+use crate::workload::kafka::admin::{TOPIC, UPGRADE, update_feature};
 use crate::workload::kafka::topic_settings::describing;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted, wrong};
 
@@ -72,6 +76,13 @@ impl Admin {
         self.gets(step, self.s.reassign(Some(&[id])), code).await?;
         self.gets(step, self.s.elect(PREFERRED, 0), code).await?;
         self.gets(step, self.s.delete_topic(), code).await?;
+        let resource_name = self.s.name.clone();
+        let resources =
+            vec![AlterConfigsResource { resource_type: TOPIC, resource_name, configs: Vec::new() }];
+        self.gets(step, AlterConfigsRequest { resources, validate_only: true }, code).await?;
+        self.gets(step, update_feature("unknown.version", 1, UPGRADE), code).await?;
+        self.gets(step, validating_quota(&self.s), code).await?;
+        self.gets(step, deleting_credential(&self.s), code).await?;
         self.gets(step, describe_quorum(), ErrorCode::NOT_LEADER_OR_FOLLOWER).await.map(drop)
     }
 
@@ -88,6 +99,14 @@ impl Admin {
             same(&format!("whether a controller lists {api:?}"), is_listed, is_served)?;
         }
         self.gets(step, DescribeClusterRequest::default(), ErrorCode::MISMATCHED_ENDPOINT_TYPE).await?;
+        for (name, partition_index) in [("__cluster_metadata", 1), ("other", 0)] {
+            let mut request = describe_quorum();
+            request.topics[0].topic_name = name.into();
+            request.topics[0].partitions[0].partition_index = partition_index;
+            let step = "a partition without a quorum";
+            let found = self.gets(step, request, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).await?;
+            same(&format!("the index of {step}"), found.partition_index, partition_index)?;
+        }
         self.ok(step, AlterPartitionReassignmentsRequest { timeout_ms, ..Default::default() }).await?;
         self.ok(step, ListPartitionReassignmentsRequest { timeout_ms, topics: None }).await.map(drop)
     }

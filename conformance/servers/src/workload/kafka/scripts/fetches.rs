@@ -166,6 +166,10 @@ pub(super) async fn redirections(s: &mut Script) -> Step {
     stale.topics[0].partitions[0].current_leader_epoch = 0;
     for (node, code) in [(leader, fenced), (follower, fenced), (stranger, moved)] {
         redirects!(node, FETCH_WITH_LEADER, stale.clone(), partitions, code);
+        (s.node, s.version) = (Some(node), Some(FETCH_WITH_LEADER - 1));
+        let older = s.gets("a former leader epoch or leader", stale.clone(), code).await?.responses;
+        let named = older.iter().flat_map(|it| &it.partitions).map(|it| it.current_leader.leader_id);
+        same("the current leader in an older version", named.collect(), vec![-1])?;
     }
     for (node, code) in [(follower, ErrorCode::NONE), (stranger, moved)] {
         for version in [PRODUCE_WITH_LEADER, BY_NAME + 1] {

@@ -35,9 +35,9 @@ struct Clients {
     limited: Script,
     /// Its id has the same quota, but with the default user it has an ample one.
     overridden: Script,
-    /// It has a quota only for the other direction.
+    /// It has a quota only for the other direction, or with another user.
     unlimited: Script,
-    /// Gets its quota last, and shows when the quotas are in force.
+    /// Gets its quota last, and shows when the quotas are in force. That one names its user, and overrides the default user's.
     probe: Script,
     /// The keys of the quotas for this direction and for the other.
     keys: [&'static str; 2],
@@ -64,14 +64,18 @@ impl Clients {
         let [key, other_key] = self.keys;
         let [low, ample, other] = [(key, RATE), (key, AMPLE_RATE), (other_key, RATE)]
             .map(|(key, rate)| [(key, are_set.then_some(rate))]);
-        let entries: [(Entity<'_>, Changes<'_>); 4] = [
+        let entries: [(Entity<'_>, Changes<'_>); 6] = [
             (&[(CLIENT, Some(limited))], &low),
             (&[(CLIENT, Some(overridden))], &low),
             (&[(USER, None), (CLIENT, Some(overridden))], &ample),
             (&[(CLIENT, Some(unlimited))], &other),
+            (&[(USER, Some("stranger")), (CLIENT, Some(unlimited))], &low),
+            (&[(USER, None), (CLIENT, Some(probe))], &ample),
         ];
         s.ok("quotas", altering(&entries, false)).await?;
-        s.ok("a quota", altering(&[(&[(CLIENT, Some(probe))], &low)], false)).await.map(drop)
+        s.ok("a quota", altering(&[(&[(USER, Some("ANONYMOUS")), (CLIENT, Some(probe))], &low)], false))
+            .await
+            .map(drop)
     }
 }
 
