@@ -16,21 +16,24 @@ use highwater_wire::messages::{
 };
 
 use super::contents::Contents;
-use super::image::{ACTIVE, BROKER_EPOCH, ELIGIBLE_LEADERS, FENCED, LEADER_EPOCH, PARTITION_EPOCH};
+use super::image::{ACTIVE, BROKER_EPOCH, ELIGIBLE_LEADERS, FENCED, LEADER_EPOCH, PARTITION_EPOCH, setting};
 use super::others::{Attempt, Miss, Others};
-use super::partitions::Partition;
+use super::partitions::{INHERITED, Partition};
 use super::transitions::{self, Transition};
 use super::waiting::Change;
 use super::{FAR, Halt, PATIENCE, completed, played_uuid};
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::client::check;
-use crate::workload::kafka::scripts::{PREFERRED, REPLICAS, SET, UNCLEAN};
+use crate::workload::kafka::scripts::{BROKER, DELETE, PREFERRED, REPLICAS, SET, UNCLEAN};
 use crate::workload::kafka::topic_settings::altering;
-use crate::workload::kafka::topics::MIN_ISR;
+use crate::workload::kafka::topics::{MIN_ISR, UNCLEAN_ELECTION};
 use crate::workload::{Completed, Nemesis, Reason};
 
 /// Far from the other played ids.
 const FIRST_TOPIC: i32 = 1 << 24;
+
+/// The cluster's defaults, which most of the topics overrule.
+const DEFAULTS: [(&str, &str); 2] = [(MIN_ISR, "3"), (UNCLEAN_ELECTION, "true")];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Event {
@@ -38,17 +41,19 @@ enum Event {
     ControlledShutdown,
     Unregistration,
     Unfencing,
+    ClusterMinimum,
     UncleanShutdown,
     Election(i8),
     Requests,
 }
 
-const EVENTS: [(&str, Event, &[Transition]); 8] = [
+const EVENTS: [(&str, Event, &[Transition]); 9] = [
     ("change ISRs and replicas", Event::Requests, transitions::REQUESTS),
     ("fence a broker", Event::Fencing, transitions::DEPARTURE),
     ("begin a controlled shutdown", Event::ControlledShutdown, transitions::DEPARTURE),
     ("unregister a broker", Event::Unregistration, transitions::DEPARTURE),
     ("unfence a broker", Event::Unfencing, transitions::RETURN),
+    ("lower the cluster's minimum ISR", Event::ClusterMinimum, transitions::CLUSTER_MINIMUM),
     ("register a broker after its crash", Event::UncleanShutdown, transitions::UNCLEAN_SHUTDOWN),
     ("elect all preferred leaders", Event::Election(PREFERRED), transitions::PREFERRED_ELECTION),
     ("elect all missing leaders", Event::Election(UNCLEAN), transitions::UNCLEAN_ELECTION),
@@ -70,7 +75,9 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
 }
 
 async fn attempt(others: &mut Others, event: Event, all: &[Partition]) -> Attempt {
-    let mut log = others.activate_with(&Vec::from_iter(all.iter().flat_map(Partition::records))).await?;
+    let mut records = Vec::from(DEFAULTS.map(|(key, value)| setting(BROKER, "", key, Some(value))));
+    records.extend(all.iter().flat_map(Partition::records));
+    let mut log = others.activate_with(&records).await?;
     // This shows that the controller is active.
     let _registration = others.register_broker(&mut log).await?;
     let mut controller = Controller { others, all, log };
@@ -95,6 +102,11 @@ impl Controller<'_> {
                 Ok(check(self.ask(UnregisterBrokerRequest { broker_id: ACTIVE[0] }).await?.error_code)?)
             }
             Event::Unfencing => self.heartbeat(FENCED[0], event).await,
+            Event::ClusterMinimum => {
+                let found = self.ask(altering((BROKER, ""), SET, &[(MIN_ISR, "2")])).await?;
+                found.responses.iter().try_for_each(|it| check(it.error_code))?;
+                self.heartbeat(FENCED[0], event).await
+            }
             Event::UncleanShutdown => self.register().await,
             Event::Election(kind) => self.elect(kind).await,
             Event::Requests => {
@@ -108,7 +120,9 @@ impl Controller<'_> {
     async fn change_minimums(&mut self) -> Attempt {
         for partition in self.all {
             if let Some(value) = partition.value("new-min") {
-                let found = self.ask(altering((TOPIC, &partition.name), SET, &[(MIN_ISR, value)])).await?;
+                let operation = if value == INHERITED { DELETE } else { SET };
+                let found =
+                    self.ask(altering((TOPIC, &partition.name), operation, &[(MIN_ISR, value)])).await?;
                 compare_codes(partition, found.responses.iter().map(|it| it.error_code), &[ErrorCode::NONE])?;
             }
         }

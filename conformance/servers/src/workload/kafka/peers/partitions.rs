@@ -18,6 +18,9 @@ use crate::workload::scripts::sorted;
 
 const LOST_DIRECTORY: Uuid = played_uuid(4);
 
+/// In place of a topic's own value.
+pub(super) const INHERITED: &str = "cluster";
+
 pub(super) struct Partition {
     pub(super) name: Str,
     text: &'static str,
@@ -48,13 +51,14 @@ impl Partition {
         self.before != self.after
     }
 
-    pub(super) fn records(&self) -> [Record; 4] {
-        [
-            TopicRecord { name: self.name.to_string(), topic: self.before.topic }.into(),
-            self.before.clone().into(),
-            setting(TOPIC, &self.name, MIN_ISR, self.value("min").or(Some("1"))),
-            setting(TOPIC, &self.name, UNCLEAN_ELECTION, self.value("unclean").or(Some("false"))),
-        ]
+    pub(super) fn records(&self) -> Vec<Record> {
+        let topic = TopicRecord { name: self.name.to_string(), topic: self.before.topic };
+        let mut all: Vec<Record> = vec![topic.into(), self.before.clone().into()];
+        for (key, word, default) in [(MIN_ISR, "min", "1"), (UNCLEAN_ELECTION, "unclean", "false")] {
+            let value = self.value(word).unwrap_or(default);
+            all.extend((value != INHERITED).then(|| setting(TOPIC, &self.name, key, Some(value))));
+        }
+        all
     }
 
     pub(super) fn compare(&self, log: &[Record]) -> Attempt {

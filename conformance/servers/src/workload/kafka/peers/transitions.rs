@@ -9,7 +9,7 @@
 //! | `lost` | the replicas in a directory that their broker no longer has |
 //! | `failed`, `unassigned` | those whose directory has the reserved id for a lost one, or an unknown one |
 //! | `recovering` | its leader recovery state |
-//! | `min`, `unclean` | the topic's `min.insync.replicas` and `unclean.leader.election.enable` |
+//! | `min`, `unclean` | the topic's `min.insync.replicas` and `unclean.leader.election.enable`. With `cluster` it has none, and the cluster's 3 and `true` apply |
 //! | `propose`, `target`, `new-min` | a request: broker 0's new ISR, a reassignment or its cancellation, and another minimum |
 //! | `grow` | a request to validate so many more partitions on broker 0 |
 //! | `length` | that of the topic's name |
@@ -39,6 +39,9 @@ pub(super) const DEPARTURE: &[Transition] = &[
     ("replicas=012 isr=012 unassigned=1", "isr=12"),
     ("replicas=012 isr=0 elr=1 min=3 new-min=2", "isr= elr=0 last=0"),
     ("replicas=03 isr=0 unclean=true", "isr= elr=0 last=0"),
+    ("replicas=012 isr=012 min=cluster", "isr=12 elr=0"),
+    ("replicas=01 isr=0 unclean=cluster", "isr=1 recovering=true"),
+    ("replicas=01 isr=0 unclean=TRUE", "isr=1 recovering=true"),
     ("replicas=10 isr=1 min=2", ""),
     ("replicas=10 isr=1 elr=0 min=2", ""),
     ("replicas=130 isr=01 adding=13 removing=0", "isr=1"),
@@ -51,6 +54,7 @@ pub(super) const RETURN: &[Transition] = &[
     ("replicas=43 elr=34 last=4 min=2", "isr=3 elr=4 last="),
     ("replicas=43 elr=34 last=4 min=2 new-min=1", "elr= last="),
     ("replicas=34 last=3 min=2 new-min=1", "last="),
+    ("replicas=4301 elr=34 last=4 min=4 new-min=cluster", "elr= last="),
     ("replicas=03 elr=3 last=3", "isr=3 elr= last="),
     ("replicas=34 elr=3 last=3 recovering=true", "isr=3 elr= last="),
     ("replicas=34 elr=4 last=3 min=2", ""),
@@ -61,6 +65,12 @@ pub(super) const RETURN: &[Transition] = &[
     ("replicas=34 elr=3 last=3 lost=3", ""),
     ("replicas=30 isr=0 elr=3 min=2", ""),
     ("replicas=03 elr=3 last=3 adding=0 removing=3", "isr=3 elr= last="),
+];
+
+/// The cluster's minimum is lowered, and then broker 3 is unfenced.
+pub(super) const CLUSTER_MINIMUM: &[Transition] = &[
+    ("replicas=430 elr=34 last=4 min=cluster", "elr= last="),
+    ("replicas=012 isr=0 elr=12 min=cluster", "elr="),
 ];
 
 /// Broker 3 registers after an unclean shutdown.
