@@ -21,7 +21,7 @@ use super::others::{Attempt, Miss, Others};
 use super::partitions::{INHERITED, Partition};
 use super::transitions::{self, Transition};
 use super::waiting::Change;
-use super::{FAR, Halt, PATIENCE, completed, played_uuid};
+use super::{FAR, Halt, PATIENCE, completed, features, played_uuid};
 use crate::workload::kafka::admin::TOPIC;
 use crate::workload::kafka::client::check;
 use crate::workload::kafka::scripts::{BROKER, DELETE, PREFERRED, REPLICAS, SET, UNCLEAN};
@@ -71,7 +71,7 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
         let attempt = async |others: &mut Others| attempt(others, event, &all).await;
         played = played.and(completed(others.step(nemesis, REPLICAS, what, attempt).await)?);
     }
-    Ok(played)
+    Ok(played.and(completed(features::play(others, nemesis).await)?))
 }
 
 async fn attempt(others: &mut Others, event: Event, all: &[Partition]) -> Attempt {

@@ -10,6 +10,7 @@ mod contents;
 mod crash_points;
 mod decisions;
 mod endpoints;
+mod features;
 mod flushes;
 mod followers;
 mod idle;

@@ -6,8 +6,9 @@ use highwater_wire::messages::{CreateTopicsRequest, IncrementalAlterConfigsReque
 use super::cluster::BROKER;
 use super::script::{Script, needs};
 use super::topics::{APPEND, DELETE, SET, SUBTRACT, creating};
+use crate::workload::kafka::topic_settings::{OF_CLUSTER, describing};
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::Step;
+use crate::workload::scripts::{Step, eventually};
 
 const LIST: &str = "leader.replication.throttled.replicas";
 
@@ -66,5 +67,15 @@ pub(super) async fn shared_minimum(s: &mut Script) -> Step {
         s.node = s.client.node_of(id);
         s.gets(step, request, ErrorCode::INVALID_CONFIG).await?;
     }
+    // Otherwise each node would take that of its own file.
+    eventually!(
+        s,
+        "whether the cluster has had a minimum from its start",
+        {
+            let all = s.ok("the cluster", describing(BROKER, "", None)).await?.configs;
+            all.iter().any(|it| it.name == MIN_ISR && it.config_source == OF_CLUSTER)
+        },
+        true
+    );
     Ok(())
 }
