@@ -16,7 +16,9 @@ use highwater_wire::messages::{
 };
 
 use super::contents::Contents;
-use super::image::{ACTIVE, BROKER_EPOCH, ELIGIBLE_LEADERS, FENCED, LEADER_EPOCH, PARTITION_EPOCH, setting};
+use super::image::{
+    ACTIVE, BROKER_EPOCH, ELIGIBLE_LEADERS, FENCED, LEADER_EPOCH, PARTITION_EPOCH, STOPPING, setting,
+};
 use super::others::{Attempt, Miss, Others};
 use super::partitions::{INHERITED, Partition};
 use super::transitions::{self, Transition};
@@ -110,6 +112,7 @@ impl Controller<'_> {
             Event::UncleanShutdown => self.register().await,
             Event::Election(kind) => self.elect(kind).await,
             Event::Requests => {
+                self.repeat_registrations().await?;
                 self.propose().await?;
                 self.reassign().await?;
                 self.validate_growth().await
@@ -153,6 +156,22 @@ impl Controller<'_> {
             }
             code => Ok(check(code.0)?),
         }
+    }
+
+    /// A process that registers again keeps its epoch and its place in each ELR, and stays fenced or in controlled shutdown.
+    async fn repeat_registrations(&mut self) -> Attempt {
+        for id in [FENCED[0], STOPPING] {
+            let request = self.others.cluster.registration(id);
+            let found = self.ask(request).await?;
+            check(found.error_code)?;
+            if found.broker_epoch != BROKER_EPOCH {
+                return Err(Miss::Late(format!(
+                    "broker {id} repeated its registration and got the epoch {}, instead of {BROKER_EPOCH}",
+                    found.broker_epoch
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// An election for all partitions lists only those that need one.

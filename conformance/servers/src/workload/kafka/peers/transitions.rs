@@ -102,8 +102,9 @@ pub(super) const UNCLEAN_ELECTION: &[Transition] = &[
     ("replicas=043 elr=3 last=3 adding=04 removing=3", "isr=0 elr= last= recovering=true"),
 ];
 
-/// A request that changes nothing must be refused, unless it only validates.
+/// A request that changes nothing must be refused, unless it only validates. Brokers 3 and 5 have just repeated their registrations.
 pub(super) const REQUESTS: &[Transition] = &[
+    ("replicas=03 isr=0 propose=03", ""),
     ("replicas=05 isr=0 propose=05", ""),
     ("replicas=10 isr=0 propose=10", "isr=01"),
     ("replicas=01 isr=0 unassigned=01 propose=01", "isr=01"),
