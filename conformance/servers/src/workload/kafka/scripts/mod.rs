@@ -199,6 +199,7 @@ impl Scripted for Kafka {
         CLEANUP => cleanup::{retention, compaction, compaction_lag, producer_expiry};
         CLEANUP => cleanup::{sole_segment, compacted_segments};
         TOPICS => setting_values::{list_settings, setting_bounds, shared_minimum};
+        TOPICS => setting_values::{default_values};
         TOPICS => topics::{creation, settings, deletion, automatic_creation};
         TOPICS => topics::{topic_names, replaced_settings, many_partitions, discarded_settings};
         TOPICS => reloads::{reloaded_topics};

@@ -8,7 +8,7 @@ use super::script::{Script, needs};
 use super::topics::{APPEND, DELETE, SET, SUBTRACT, creating};
 use crate::workload::kafka::topic_settings::{OF_CLUSTER, describing};
 use crate::workload::kafka::topics::MIN_ISR;
-use crate::workload::scripts::{Step, eventually};
+use crate::workload::scripts::{Step, eventually, same};
 
 const LIST: &str = "leader.replication.throttled.replicas";
 
@@ -28,7 +28,39 @@ pub(super) async fn list_settings(s: &mut Script) -> Step {
         s.ok("validation", validating(s.alter(validated, LIST, "9:9"))).await?;
         s.ok("several items", s.alter(operation, LIST, value)).await?;
     }
+    // Only appending can make a value longer than a string of the protocol, which no DescribeConfigs could return.
+    let room = i16::MAX as usize - "2:2,4:4,".len();
+    for (length, code) in [(room, ErrorCode::NONE), (room + 1, ErrorCode::INVALID_CONFIG)] {
+        let request = validating(s.alter(APPEND, LIST, &format!("{:0<length$}", "9:")));
+        s.gets(&format!("an item of {length} bytes"), request, code).await?;
+    }
     s.await_settings(&format!("{LIST}=2:2,4:4")).await
+}
+
+/// The brokers' default for a topic's setting has the type and the bounds of that setting. The changes are only validated.
+pub(super) async fn default_values(s: &mut Script) -> Step {
+    let changes = [
+        (APPEND, "log.cleanup.policy", "compact", true),
+        (SUBTRACT, "log.cleanup.policy", "compact", true),
+        (APPEND, "log.retention.ms", "1", false),
+        (SET, "log.cleanup.policy", "delete,x", false),
+        (SET, "log.index.interval.bytes", "0", true),
+        (SET, "log.index.interval.bytes", "-1", false),
+        (SET, "log.index.interval.bytes", "2147483648", false),
+        (SET, "log.flush.interval.messages", "2147483648", true),
+        (SET, "log.message.timestamp.type", "x", false),
+    ];
+    for (operation, key, value, is_valid) in changes {
+        let mut request = validating(s.alter(operation, key, value));
+        (request.resources[0].resource_type, request.resources[0].resource_name) = (BROKER, "".into());
+        let step = format!("operation {operation} with {key}={value} for the cluster");
+        let (code, ()) = s.ask(&step, request, ErrorCode::NONE).await?;
+        // Kafka gives most invalid values INVALID_REQUEST, which it means to change (KAFKA-13609).
+        let is_refused = [ErrorCode::INVALID_CONFIG, ErrorCode::INVALID_REQUEST].contains(&code);
+        let found = if is_refused { ErrorCode::INVALID_CONFIG } else { code };
+        same(&step, found, if is_valid { ErrorCode::NONE } else { ErrorCode::INVALID_CONFIG })?;
+    }
+    Ok(())
 }
 
 /// The last valid value of a new topic's setting, and the first invalid one.
