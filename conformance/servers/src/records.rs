@@ -146,18 +146,10 @@ fn text(key: Option<&[u8]>, value: Option<&[u8]>) -> String {
     }
 }
 
-/// Where an LZ4 frame has its flags, and the one for blocks that do not refer to each other.
-const LZ4_FLAGS_AT: usize = 4;
-const LZ4_INDEPENDENT: u8 = 0x20;
-
 fn read_batch(bytes: &[u8], visit: Visit<'_>) -> Result<i64, String> {
     let batch = RecordBatch::parse(bytes).map_err(|error| error.to_string())?;
     let header = batch.header();
-    if header.codec() == Codec::Lz4
-        && batch.payload().get(LZ4_FLAGS_AT).is_some_and(|it| it & LZ4_INDEPENDENT == 0)
-    {
-        return Err("an LZ4 frame with linked blocks, which Kafka's Java consumer refuses".to_owned());
-    }
+    codec::check_framing(header.codec(), batch.payload()).map_err(|error| error.to_string())?;
     if !header.is_control() {
         let payload = codec::decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX);
         for record in Records::new(header, &payload.map_err(|error| error.to_string())?) {

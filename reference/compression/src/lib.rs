@@ -11,6 +11,8 @@
 //! - Output never exceeds the caller's limit. One byte more is an error.
 //! - No input causes a panic, a hang, or an allocation of more than a constant times that limit.
 
+mod lz4;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -193,6 +195,19 @@ pub fn decompress(codec: Codec, bytes: &[u8], limit: usize) -> Result<Cow<'_, [u
         Codec::Lz4 => read(codec, lz4_flex::frame::FrameDecoder::new(bytes), limit),
         Codec::Zstd => zstd(bytes, limit).map(Cow::Owned),
     })
+}
+
+/// Checks what Kafka's Java client demands of a stream beyond [`decompress`]. An LZ4 frame must have
+/// independent blocks and an end mark, and cannot be in the legacy format.
+///
+/// # Errors
+/// If that client cannot read it.
+pub fn check_framing(codec: Codec, bytes: &[u8]) -> Result<(), CodecError> {
+    match codec {
+        Codec::Lz4 => lz4::check_frame(bytes)
+            .map_err(|because| CodecError::Malformed { codec, because: because.to_owned() }),
+        Codec::None | Codec::Gzip | Codec::Snappy | Codec::Zstd => Ok(()),
+    }
 }
 
 /// Returns the batch uncompressed and with a valid checksum, so that its records can be iterated. A batch

@@ -37,7 +37,11 @@ impl Default for Budget {
 
 impl Budget {
     fn decompress<'a>(&mut self, batch: &RecordBatch<'a>) -> Result<Cow<'a, [u8]>, Refusal> {
-        match highwater_compression::decompress(batch.header().codec(), batch.payload(), self.0) {
+        let (codec, stream) = (batch.header().codec(), batch.payload());
+        // The batch may be stored as it is, and consumers could not get past it.
+        highwater_compression::check_framing(codec, stream)
+            .map_err(|error| refused(PartitionError::InvalidRecord, error))?;
+        match highwater_compression::decompress(codec, stream, self.0) {
             Ok(payload) => {
                 self.0 = self.0.saturating_sub(payload.len());
                 Ok(payload)
