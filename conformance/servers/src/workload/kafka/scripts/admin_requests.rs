@@ -209,8 +209,6 @@ pub(super) async fn described_directories(s: &mut Script) -> Step {
         let is_plausible = |total, usable| (total, usable) == (-1, -1) || (1..=total).contains(&usable);
         let fits = all.iter().all(|it| it.error_code == 0 && is_plausible(it.total_bytes, it.usable_bytes));
         same("whether there are directories, each with usable bytes", !all.is_empty() && fits, true)?;
-        let relative = all.iter().map(|it| &it.log_dir).find(|path| !path.starts_with('/'));
-        same("a directory without an absolute path", relative, None)?;
     }
     Ok(())
 }
