@@ -2,17 +2,15 @@
 
 use std::io::Write;
 
-use highwater_core::batch::{self, BatchBuilder, Codec, HEADER_SIZE};
-use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+use highwater_core::batch::{BatchBuilder, Codec, HEADER_SIZE};
+use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
+use super::malformed_batches::refilled;
 use super::records::{batch_of, compressed};
 use super::rewrites::contents;
 use super::script::Script;
 use crate::client::now;
 use crate::workload::scripts::{Stage, Step, same};
-
-/// Where a batch has its length, which counts the bytes after it.
-const LENGTH: std::ops::Range<usize> = 8..12;
 
 /// The magic number and the two versions of snappy-java's stream.
 const XERIAL: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
@@ -41,11 +39,16 @@ fn zstd_with_size(bytes: &[u8]) -> Vec<u8> {
 
 /// The batch with this in place of its records.
 fn with_payload(plain: &[u8], codec: Codec, payload: &[u8]) -> Vec<u8> {
-    let mut bytes = [&compressed(plain.to_vec(), codec)[..HEADER_SIZE], payload].concat();
-    let length = (bytes.len() - LENGTH.end) as u32;
-    bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
-    batch::seal(&mut bytes);
-    bytes
+    refilled(&compressed(plain.to_vec(), codec), payload)
+}
+
+/// The batch in a valid LZ4 frame that Kafka's Java consumer cannot read.
+pub(super) fn with_linked_blocks(plain: &[u8]) -> Vec<u8> {
+    with_payload(
+        plain,
+        Codec::Lz4,
+        &lz4(&plain[HEADER_SIZE..], FrameInfo::new().block_mode(BlockMode::Linked)),
+    )
 }
 
 fn plain_batch() -> Vec<u8> {
@@ -101,8 +104,6 @@ pub(super) async fn large_payloads(s: &mut Script) -> Step {
 
 #[cfg(test)]
 mod tests {
-    use lz4_flex::frame::BlockMode;
-
     use super::*;
 
     #[test]
@@ -116,9 +117,7 @@ mod tests {
 
     #[test]
     fn reader_refuses_linked_lz4_blocks() {
-        let plain = plain_batch();
-        let linked = lz4(&plain[HEADER_SIZE..], FrameInfo::new().block_mode(BlockMode::Linked));
-        let error = contents(&with_payload(&plain, Codec::Lz4, &linked), 0).unwrap_err();
+        let error = contents(&with_linked_blocks(&plain_batch()), 0).unwrap_err();
         assert!(error.contains("linked blocks"), "{error}");
     }
 }

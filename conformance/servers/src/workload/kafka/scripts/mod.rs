@@ -51,6 +51,7 @@ mod log_starts;
 mod logs;
 mod lost_broker;
 mod lowered_limits;
+mod malformed_batches;
 mod markers;
 mod moves;
 mod names;
@@ -163,7 +164,7 @@ impl Scripted for Kafka {
         RECORDS => producer_states::{random_producers};
         RECORDS => connections::{pipelining, session_updates, large_requests};
         RECORDS => slow_readers::{unread_responses, overtaken_fetches};
-        RECORDS => rewrites::{unreadable_batches};
+        RECORDS => malformed_batches::{unreadable_batches};
         RECORDS => rewrites::{extreme_records};
         RECORDS => codec_formats::{codec_formats, large_payloads};
         RECORDS => names::{unusual_names};

@@ -1,15 +1,13 @@
 //! Scripts about batches that the leader changes before it appends them.
 
-use std::io::Write;
-
 use highwater_client::codec::{DECOMPRESSED_MAX, decompress};
 use highwater_conformance_history::kafka::MAX_TIMESTAMP;
 use highwater_core::batch::{self, BatchBuilder, Codec, Records};
 use highwater_wire::ErrorCode;
-use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
 
+use super::malformed_batches::refuse_malformed;
 use super::records::{FILLER, batch_from, batch_of, compressed, decode};
-use super::script::{HOUR_MS, LONG_MS, Script};
+use super::script::{HOUR_MS, Script};
 use super::topics::SET;
 use super::transactions::Producer;
 use crate::client::now;
@@ -18,11 +16,8 @@ use crate::workload::kafka::read_committed::whole_batches;
 use crate::workload::scripts::{Stage, Step, eventually, same, sorted};
 
 /// The last bytes of a header's last offset delta, and of its number of records.
-const LAST_OFFSET_DELTA: usize = 26;
-const COUNT: usize = batch::HEADER_SIZE - 1;
-
-/// Where a batch has its length, which counts the bytes after it.
-const LENGTH: std::ops::Range<usize> = 8..batch::SIZE_FIELD_END;
+pub(super) const LAST_OFFSET_DELTA: usize = 26;
+pub(super) const COUNT: usize = batch::HEADER_SIZE - 1;
 
 /// A batch keeps its producer and its timestamps in the topic's codec, and with corrected offsets.
 pub(super) async fn recompression(s: &mut Script) -> Step {
@@ -213,65 +208,6 @@ pub(super) async fn extreme_records(s: &mut Script) -> Step {
     Ok(())
 }
 
-/// The batch with this after its header, and with a correct length and checksum.
-fn refilled(bytes: &[u8], payload: &[u8]) -> Vec<u8> {
-    let mut bytes = [&bytes[..batch::HEADER_SIZE], payload].concat();
-    let length = (bytes.len() - LENGTH.end) as u32;
-    bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
-    batch::seal(&mut bytes);
-    bytes
-}
-
-/// Records with one wrong field each. As a varint, a small number is doubled, and 1 stands for -1.
-fn malformed_records() -> [(&'static str, Vec<u8>); 12] {
-    // The attributes and both deltas, a key or value of one byte, and no headers.
-    const START: &[u8] = &[0, 0, 0];
-    const FIELD: &[u8] = &[2, b'k'];
-    const END: &[u8] = &[0];
-    const OVERLONG: &[u8] = &[40, b'k'];
-    let record = |fields: &[&[u8]]| [vec![2 * fields.concat().len() as u8], fields.concat()].concat();
-    let sized = |length: u8| [&[length][..], START, FIELD, FIELD, END].concat();
-    [
-        ("a record that is longer than its length", sized(14)),
-        ("a record that ends after its batch", sized(18)),
-        ("a record with a negative length", sized(15)),
-        ("a byte after a record's headers", record(&[START, FIELD, FIELD, END, END])),
-        ("a key that ends after its record", record(&[START, OVERLONG, FIELD, END])),
-        ("a value that ends after its record", record(&[START, FIELD, OVERLONG, END])),
-        ("a negative number of headers", record(&[START, FIELD, FIELD, &[1]])),
-        ("fewer headers than a record counts", record(&[START, FIELD, FIELD, &[4], FIELD, FIELD])),
-        ("a header with a null key", record(&[START, FIELD, FIELD, &[2, 1], FIELD])),
-        ("a header that ends after its record", record(&[START, FIELD, FIELD, &[2], FIELD, OVERLONG])),
-        ("a varint of six bytes", record(&[START, &[0x82], &[0x80; 4], &[0, b'k'], FIELD, END])),
-        ("a varlong of eleven bytes", record(&[&[0], &[0x80; 10], &[0, 0], FIELD, FIELD, END])),
-    ]
-}
-
-/// A consumer could not get past any of these. Kafka reads a compressed record whole only if the topic has another codec.
-async fn refuse_malformed(s: &mut Script) -> Step {
-    let (valid, invalid) = (batch_of("k", &[now()]), ErrorCode::INVALID_RECORD);
-    for (step, record) in malformed_records() {
-        for codec in [Codec::None, Codec::Gzip] {
-            s.gets(step, s.produce(compressed(refilled(&valid, &record), codec)), invalid).await?;
-        }
-    }
-    for (step, count, last_offset_delta) in [
-        ("a batch without records", 0_i32, 0_i32),
-        ("a batch without offsets", 0, -1),
-        ("a negative number of records", -1, 0),
-    ] {
-        let mut header = valid.clone();
-        header[COUNT - 3..=COUNT].copy_from_slice(&count.to_be_bytes());
-        header[LAST_OFFSET_DELTA - 3..=LAST_OFFSET_DELTA].copy_from_slice(&last_offset_delta.to_be_bytes());
-        s.gets(step, s.produce(refilled(&header, &[])), invalid).await?;
-    }
-    for time in [None, Some(now())] {
-        let message = records::message(0, 0, time, Some(b"k"), Some(&[b'v'; 100]));
-        s.gets("a message in an old format", s.produce(message), invalid).await?;
-    }
-    Ok(())
-}
-
 /// Every record is checked, whatever the header says and however the batch is rewritten.
 pub(super) async fn checked_records(s: &mut Script) -> Step {
     s.create(&[
@@ -329,58 +265,4 @@ pub(super) async fn garbled_neighbour(s: &mut Script) -> Step {
     let all = s.whole("a batch that does not decompress", both).await?.responses;
     let stored = all.iter().flat_map(|it| &it.partition_responses).map(|it| (it.index, it.error_code == 0));
     same("which of two compressed batches are stored", sorted(stored), vec![(0, false), (1, true)])
-}
-
-/// A valid LZ4 frame, which Kafka's Java consumer cannot read.
-fn with_linked_blocks(plain: Vec<u8>) -> Vec<u8> {
-    let mut encoder =
-        FrameEncoder::with_frame_info(FrameInfo::new().block_mode(BlockMode::Linked), Vec::new());
-    encoder.write_all(&plain[batch::HEADER_SIZE..]).expect("a write to memory");
-    refilled(&compressed(plain, Codec::Lz4), &encoder.finish().expect("a write to memory"))
-}
-
-/// None of these adds a record, whatever its error is.
-pub(super) async fn unreadable_batches(s: &mut Script) -> Step {
-    /// Places in a batch: its format, and the low byte of its attributes.
-    const MAGIC: usize = 16;
-    const CODEC: usize = 22;
-    s.attempt.rely_on_leader();
-    let (node, id) = (s.client.any_node(), s.producer_id().await?);
-    s.create_replicas(&[node], &[]).await?;
-    let from = |sequence| batch_from(BatchBuilder::default().producer(id, 0, sequence), "k", &[now()]);
-    s.append(s.produce(from(0)), 0).await?;
-    let changed = |place: usize, value| {
-        let mut bytes = from(1);
-        bytes[place] = value;
-        batch::seal(&mut bytes);
-        bytes
-    };
-    let sized = |length: i32| {
-        let mut bytes = from(1);
-        bytes[LENGTH].copy_from_slice(&length.to_be_bytes());
-        bytes
-    };
-    let cut = |codec, lost: usize| {
-        let bytes = compressed(from(1), codec);
-        refilled(&bytes, &bytes[batch::HEADER_SIZE..bytes.len() - lost])
-    };
-    let invalid = [
-        ("a negative length", sized(-1)),
-        ("a length that ends within its header", sized(20)),
-        // All of its records can be read before the error shows.
-        ("half a gzip trailer", cut(Codec::Gzip, 4)),
-        ("a part of a snappy block", cut(Codec::Snappy, 1)),
-        ("a part of an LZ4 block", cut(Codec::Lz4, 8)),
-        ("a part of a Zstandard block", cut(Codec::Zstd, 8)),
-        ("an LZ4 frame without its end mark", cut(Codec::Lz4, 4)),
-        ("linked LZ4 blocks", with_linked_blocks(from(1))),
-        ("an unknown codec", changed(CODEC, 7)),
-        ("an unknown format", changed(MAGIC, 3)),
-        ("a second batch in an unknown format", [from(1), changed(MAGIC, 3)].concat()),
-    ];
-    for (step, bytes) in invalid {
-        let code = s.once(node, s.produce(bytes), LONG_MS).await?.map(|(code, _)| code);
-        same(&format!("whether a batch with {step} is accepted"), code == Some(ErrorCode::NONE), false)?;
-    }
-    s.append(s.produce(from(1)), 1).await
 }
