@@ -303,6 +303,7 @@ impl Scripted for Kafka {
         TRANSACTIONS => stored_transactions::{stored_transactions};
         TRANSACTIONS => pending_offsets::{random_pending_offsets};
         TRANSACTIONS => transaction_races::{first_writes, isolated_coordinator, growing_transaction, producer_ids};
+        TRANSACTIONS => transaction_races::{stalled_transactions};
     };
 
     const SNAPSHOT_SCRIPT: &str = "restored-metadata";

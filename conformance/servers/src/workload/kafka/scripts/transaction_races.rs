@@ -104,6 +104,33 @@ pub(super) async fn refused_markers(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// The responses to a marker and to a verification never come, and their connections stay open. Only a timeout frees the two
+/// transactions.
+pub(super) async fn stalled_transactions(s: &mut Script) -> Step {
+    // The default is 30 s, and other scripts' transactions may wait behind these.
+    if !s.client.shared.context.settings.contains_key("request.timeout.ms") {
+        return Err(End::NotDrawn("a short request.timeout.ms"));
+    }
+    let mut other = s.other("unverified");
+    let (ender, writer) = (Producer::newest(s).await?, Producer::newest(&mut other).await?);
+    tokio::try_join!(s.create_remote(1), other.create_remote(1))?;
+    tokio::try_join!(
+        commit_through_stall(s, ender, "WriteTxnMarkers"),
+        commit_through_stall(&mut other, writer, "AddPartitionsToTxn")
+    )
+    .map(drop)
+}
+
+async fn commit_through_stall(s: &mut Script, mut producer: Producer, api: &str) -> Step {
+    let rule = s.attempt.add_rule(&format!("hold {api} response topic={}", s.name))?;
+    producer.write(s, "a").await?;
+    producer.end(s, true).await?;
+    s.await_state("CompleteCommit").await?;
+    s.await_stable().await?;
+    same(&format!("the committed keys after a stalled {api}"), s.keys(true).await?.as_str(), "a")?;
+    needs_match(rule.has_matched())
+}
+
 /// A decided transaction lists only the partition that lacks its marker, and sends the other no second one.
 /// It ends when that partition's topic is deleted.
 pub(super) async fn partial_markers(s: &mut Script) -> Step {
