@@ -125,7 +125,10 @@ async fn stall_fetch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng
         false if follows() => Err("its last fetch got no response, and it has sent no other".to_owned()),
         false => Ok(Err("the partition moved while its fetch was held".into())),
     };
-    nemesis
-        .require(GIVES_UP, &format!("n{follower} to fetch {partition} from n{leader} again"), has_fetched)
-        .await
+    let what = format!("n{follower} to fetch {partition} from n{leader} again");
+    let completed = nemesis.require(GIVES_UP, &what, has_fetched).await?;
+    // Requests still pass on the stalled connection. Only a new one gets responses, which the follower needs for the ISR.
+    let what = format!("n{follower} to catch up with n{leader} on another connection");
+    nemesis.require(GIVES_UP, &what, async || kafka.health().await).await?;
+    Ok(completed)
 }
