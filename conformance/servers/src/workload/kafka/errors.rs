@@ -82,9 +82,13 @@ fn is_unhandled(api: ApiKey, code: ErrorCode) -> bool {
     code.is_retriable() && !is_handled
 }
 
-/// The seconds in which each API has given each unexpected error.
 #[derive(Debug, Default)]
-pub(super) struct Unexpected(BTreeMap<(String, i16), BTreeSet<u64>>);
+pub(super) struct Unexpected {
+    /// The seconds in which each API has given each unexpected error.
+    seconds: BTreeMap<(String, i16), BTreeSet<u64>>,
+    /// The APIs that have had a response without an error.
+    served: BTreeSet<ApiKey>,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
@@ -93,6 +97,7 @@ enum Verdict {
     Untranslated,
     Unhandled,
     Persistent,
+    Withdrawn,
 }
 
 /// What is known of a request and of its broker.
@@ -133,6 +138,9 @@ impl Unexpected {
                 | ApiKey::ConsumerGroupHeartbeat
         );
         let failure = Failure::Code(code);
+        // A broker may advertise an API that is switched off, and its clients are then left out. Every cluster serves records.
+        let is_withdrawn = code == ErrorCode::UNSUPPORTED_VERSION
+            && (matches!(api, ApiKey::Produce | ApiKey::Fetch) || self.served.contains(&api));
         let is_explained = code.is_retriable()
             || failure.is_definite()
             || failure.is_unsupported()
@@ -146,6 +154,8 @@ impl Unexpected {
             Verdict::Untranslated
         } else if is_unhandled(api, code) && !is_corrupt {
             Verdict::Unhandled
+        } else if known.is_current && known.is_valid && is_withdrawn {
+            Verdict::Withdrawn
         } else if known.is_current && known.is_valid && is_fatal {
             Verdict::Warning
         } else {
@@ -153,7 +163,7 @@ impl Unexpected {
         };
         // Members also break the protocol, and a consumer only logs that error of a Fetch.
         let may_persist = is_unknown && (is_of_members || api == ApiKey::Fetch);
-        let seconds = self.0.entry((format!("{api:?}"), code.0)).or_default();
+        let seconds = self.seconds.entry((format!("{api:?}"), code.0)).or_default();
         match (seconds.insert(second), seconds.len()) {
             (true, 1) => first,
             (true, FATAL_SECONDS) if first == Verdict::Warning && !may_persist => Verdict::Persistent,
@@ -166,6 +176,8 @@ impl Unexpected {
 pub(super) fn judge(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, is_valid: bool) {
     if code.is_error() {
         report(shared, node, api, code, Known::new(shared, is_valid));
+    } else {
+        lock(&shared.unexpected).served.insert(api);
     }
 }
 
@@ -190,6 +202,11 @@ fn report(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, known: Know
                 .warn(HANDLED.0, format!("{}, at which a Java consumer throws (KAFKA-21468)", found()));
         }
         Verdict::Unhandled => context.statuses.violate(HANDLED, found()),
+        Verdict::Withdrawn => {
+            context
+                .statuses
+                .violate(RETRIABLE, format!("{}. The cluster has served this API before", found()));
+        }
         Verdict::Persistent => {
             let found = format!("{}. This API gave that error in {FATAL_SECONDS} different seconds", found());
             context.statuses.violate(RETRIABLE, found);
@@ -233,7 +250,7 @@ pub(super) fn errors_in(response: &dyn Any) -> Vec<ErrorCode> {
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Fine, Persistent, Unhandled, Untranslated, Warning};
+    use super::Verdict::{Fine, Persistent, Unhandled, Untranslated, Warning, Withdrawn};
     use super::*;
 
     fn verdicts<const N: usize>(api: ApiKey, code: ErrorCode, is_valid: bool, at: [u64; N]) -> [Verdict; N] {
@@ -287,6 +304,17 @@ mod tests {
         assert!(!verdicts(ApiKey::JoinGroup, code, true, at).contains(&Persistent));
         assert!(verdicts(ApiKey::JoinGroup, ErrorCode::INVALID_GROUP_ID, true, at).contains(&Persistent));
         assert_eq!(verdicts(ApiKey::JoinGroup, ErrorCode::MEMBER_ID_REQUIRED, true, [1]), [Fine]);
+    }
+
+    #[test]
+    fn unsupported_version_counts_only_for_an_api_that_was_served() {
+        let (mut unexpected, api) = (Unexpected::default(), ApiKey::ConsumerGroupHeartbeat);
+        let (code, valid) =
+            (ErrorCode::UNSUPPORTED_VERSION, Known { is_valid: true, is_current: true, has_group: false });
+        assert_eq!(unexpected.judge(api, code, valid, 1), Fine);
+        unexpected.served.insert(api);
+        assert_eq!(unexpected.judge(api, code, Known { is_valid: false, ..valid }, 2), Fine);
+        assert_eq!(unexpected.judge(api, code, valid, 3), Withdrawn);
     }
 
     #[test]
