@@ -74,6 +74,35 @@ pub(super) async fn sparse_indexes(s: &mut Script) -> Step {
     Ok(())
 }
 
+/// A topic may take any timestamp, such as one in nanoseconds. These need up to all 64 bits of a time index's entry,
+/// and up to all ten bytes of a record's delta, in either direction.
+pub(super) async fn distant_times(s: &mut Script) -> Step {
+    let (nodes, unlimited) = (s.client.shared.context.nodes(), i64::MAX.to_string());
+    let config = [
+        (SEGMENTS.0, "100000"),
+        ("index.interval.bytes", "1"),
+        ("retention.ms", "-1"),
+        ("message.timestamp.after.max.ms", unlimited.as_str()),
+    ];
+    s.create_segmented_on(Some(&nodes[nodes.len() - 1..]), &config).await?;
+    // Each of these times begins a segment. The last leaves room for a lookup after it.
+    let far = [31, 32, 41, 48, 55, 62].map(|bits| 1_i64 << bits).into_iter().chain([i64::MAX - 2]);
+    let batches = Vec::from_iter(far.flat_map(|time| [[0, time], [time + 1, 0]]));
+    let mut records: Vec<Stamped> = Vec::new();
+    for (times, codec) in batches.into_iter().zip([Codec::None, Codec::Lz4, Codec::None].into_iter().cycle())
+    {
+        let offset = records.len() as i64;
+        s.append(s.produce(compressed(batch_of("k", &times), codec)), offset).await?;
+        records.extend((offset..).zip(times));
+    }
+    for stage in [Stage::Healthy, Stage::Restarted] {
+        s.await_stage(stage).await?;
+        check_indexes(s, &records, 1).await?;
+        check_newest(s, &records).await?;
+    }
+    Ok(())
+}
+
 /// A segment rolls once either index is full. Retention shows where.
 pub(super) async fn full_indexes(s: &mut Script) -> Step {
     let (base, nodes) = (now(), s.client.shared.context.nodes());

@@ -175,6 +175,7 @@ impl Scripted for Kafka {
         RECORDS => epoch_ends::{unwritten_epoch};
         RECORDS => stale_names::{stale_names};
         RECORDS => indexes::{sparse_indexes};
+        RECORDS => indexes::{distant_times};
         RECORDS => response_fields::{fetch_fields, replica_ids};
         RECORDS => segment_bounds::{stable_segments};
         RECORDS => rolled_partitions::{closed_partitions, pipelined_rolls};
