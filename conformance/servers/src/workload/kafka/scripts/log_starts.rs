@@ -113,6 +113,37 @@ pub(super) async fn checkpointed_start(s: &mut Script) -> Step {
     s.gets("a deleted offset", s.fetch(2), ErrorCode::OFFSET_OUT_OF_RANGE).await.map(drop)
 }
 
+/// A topic's name may begin like a hidden file's, and end like that of a deleted segment or log. A broker still loads
+/// its directory, and keeps its entries in the checkpoints.
+pub(super) async fn dotted_directory(s: &mut Script) -> Step {
+    let nodes = s.client.shared.context.nodes();
+    let (node, name) = (nodes[nodes.len() - 1], format!(".{}.log.deleted-delete", s.name));
+    let mut s = Script { name: name.as_str().into(), ..s.fork() };
+    s.create_segmented_on(Some(&[node]), &[]).await?;
+    // The clients follow only the leaders of topics with the run's prefix, so each request names its node.
+    for (offset, key) in (0..).zip(["deleted", "a", "b"]) {
+        s.node = Some(node);
+        s.append(s.produce_one(key), offset).await?;
+    }
+    s.node = Some(node);
+    s.ok("a record", s.delete_records(1)).await?;
+
+    s.await_stage(Stage::Restarted).await?;
+    s.node = Some(node);
+    s.append(s.produce_one("c"), 3).await?;
+    s.node = Some(node);
+    same(
+        "the keys of a topic that begins with a dot",
+        s.keys_from(1, 1 << 20, false).await?.as_str(),
+        "a b c",
+    )?;
+    if s.stops_cleanly(node) {
+        s.node = Some(node);
+        same("the log start of a topic that begins with a dot", s.offset(EARLIEST).await?, 1)?;
+    }
+    Ok(())
+}
+
 /// A new replica copies a log that starts within an aborted batch. It takes the whole batch, and keeps the start.
 pub(super) async fn copied_start(s: &mut Script) -> Step {
     let (mut producer, nodes) = (Producer::new(s, false, LONG_MS).await?, s.client.shared.context.nodes());

@@ -194,6 +194,7 @@ impl Scripted for Kafka {
         CLEANUP => cleaner_passes::{open_compaction, compacted_epochs, rewritten_batches, similar_keys};
         CLEANUP => log_starts::{copied_start, deleted_epochs, active_aborts, closed_aborts};
         CLEANUP => log_starts::{trimmed_batches, trimmed_transactions, emptied_log, checkpointed_start};
+        CLEANUP => log_starts::{dotted_directory};
         CLEANUP => cleanup::{dirty_ratio, overdue_segment, both_policies};
         CLEANUP => cleanup::{segment_age, compaction_deadline};
         CLEANUP => cleanup::{retained_producer, uncommitted_cleanup, former_compaction};
