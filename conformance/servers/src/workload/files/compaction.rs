@@ -62,7 +62,8 @@ pub(in crate::workload) fn interrupt(
     Ok(count)
 }
 
-/// Joins segments below the first dirty offset, and leaves a part of the result as `.cleaned`, or all of it as `.swap`.
+/// Joins segments below the first dirty offset, and leaves a part of the result as `.cleaned`, or all of it with some or
+/// all of its files renamed to `.swap`.
 fn interrupt_log(
     files: &dyn Files,
     log: &str,
@@ -86,15 +87,21 @@ fn interrupt_log(
     };
     let Some(segment) = Segment::join(joined, bytes_max, read)? else { return Ok(false) };
     let path = |extension: &str, suffix: &str| join(log, &format!("{:020}.{extension}{suffix}", joined[0]));
-    if rng.u8(..3) == 0 {
-        files.create(&path("log", CLEANED), &segment.batches[..rng.usize(..=segment.batches.len())])?;
-        return Ok(true);
-    }
-    files.create(&path("log", SWAP), &segment.batches)?;
-    files.create(&path("index", SWAP), &[])?;
-    files.create(&path("timeindex", SWAP), &segment.times)?;
+    let mut new = vec![("log", &segment.batches[..]), ("index", &[][..]), ("timeindex", &segment.times[..])];
     if !segment.aborted.is_empty() {
-        files.create(&path("txnindex", SWAP), &segment.aborted)?;
+        new.push(("txnindex", &segment.aborted[..]));
+    }
+    // Kafka renames them one by one, in this order.
+    let renamed = match rng.u8(..4) {
+        0 => {
+            files.create(&path("log", CLEANED), &segment.batches[..rng.usize(..=segment.batches.len())])?;
+            return Ok(true);
+        }
+        1 => rng.usize(1..new.len()),
+        _ => new.len(),
+    };
+    for (place, (extension, bytes)) in new.into_iter().enumerate() {
+        files.create(&path(extension, if place < renamed { SWAP } else { CLEANED }), bytes)?;
     }
     Ok(true)
 }
@@ -172,7 +179,7 @@ mod tests {
             ("data/u-0/00000000000000000001.log", &first),
             ("data/u-0/00000000000000000002.log", &second),
         ];
-        let mut swaps = BTreeSet::new();
+        let (mut swaps, mut half_renamed) = (BTreeSet::new(), 0);
         for seed in 0..40 {
             let (scratch, rng) = (directory_with(&files), &mut Rng::with_seed(seed));
             let directory = &scratch.path().to_owned();
@@ -181,7 +188,10 @@ mod tests {
             assert!(files.iter().all(|(path, bytes)| read(path).unwrap() == *bytes));
             for base in [1, 2, 5, 9] {
                 let file = |extension| read(&format!("data/t-0/{base:020}.{extension}.swap"));
-                swaps.extend(file("log").map(|log| (log, file("timeindex").unwrap(), file("txnindex"))));
+                let cleaned = |extension| read(&format!("data/t-0/{base:020}.{extension}.cleaned"));
+                let index = |extension| file(extension).or_else(|| cleaned(extension));
+                swaps.extend(file("log").map(|log| (log, index("timeindex").unwrap(), index("txnindex"))));
+                half_renamed += usize::from(file("log").is_some() && cleaned("timeindex").is_some());
             }
         }
         let time =
@@ -193,6 +203,7 @@ mod tests {
             (second, time(20, 1), aborted),
         ];
         assert_eq!(swaps, expected.into());
+        assert!(half_renamed > 0);
     }
 
     #[test]
