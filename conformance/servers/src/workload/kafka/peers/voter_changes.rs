@@ -13,6 +13,7 @@ use super::others::{Attempt, Miss, Others, QUIET, require};
 use super::rollbacks::AWAITS_COMMIT;
 use super::snapshots::REPLACES;
 use super::voter_sets::{USES_LAST_SET, new_voter};
+use super::voters::grant;
 use super::waiting::Waiting;
 use super::{Halt, PATIENCE};
 use crate::workload::{Nemesis, Requirement};
@@ -42,9 +43,11 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
 }
 
 impl Others {
+    /// All of the log before its epoch is committed, so its high watermark is where that epoch begins.
     async fn remove_early(&mut self) -> Attempt {
-        self.install(&[]).await?;
-        let ((tail, end), all) = (self.elect().await?, self.cluster.followers.clone());
+        let (tail, all) = (self.install(&[]).await?.log, self.cluster.followers.clone());
+        self.candidacy(&self.cluster.majority()).await?.into_iter().for_each(grant);
+        let end = self.await_own_record(tail).await?;
         self.fetch_each(&all, tail).await?;
         let removal = self.begin_request(self.removal(all[0]), |it| it.error_code);
         self.require_no_change(COMMITS_FIRST, end, "before it committed a record of its epoch").await?;

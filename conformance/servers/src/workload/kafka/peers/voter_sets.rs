@@ -39,15 +39,17 @@ pub(super) async fn play(others: &mut Others, nemesis: &mut Nemesis<'_, Op>) -> 
     let base = others.step(nemesis, REPLICATES, "append records", append).await?;
 
     let change = async |others: &mut Others| {
-        others.replace_tail(base, &new).await?;
-        others.require_majority_of(&new, "a change that is not committed").await
+        let (epoch, end) = others.replace_tail(base, &new).await?;
+        others.require_majority_of(&new, "a change that is not committed").await.map(|()| (epoch, end - 1))
     };
-    others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set", change).await?;
+    let before_change =
+        others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set", change).await?;
     others.restart(nemesis)?;
     let has_kept = async |others: &mut Others| others.require_majority_of(&new, "a change and a crash").await;
     others.step(nemesis, USES_LAST_SET, "win a majority of a new voter set after a crash", has_kept).await?;
     let revert = async |others: &mut Others| {
-        others.lead_from(base).await?;
+        // The VotersRecord is the first record that goes.
+        others.lead_from(before_change).await?;
         others.require_vote_for(new_voter(), "a candidate outside its voter set").await?;
         others.require_majority_of(&old, "the truncation of a change").await
     };
@@ -85,10 +87,10 @@ impl Others {
         voters
     }
 
-    /// A new leader truncates the node's log to `base`, and sends a voter set.
-    async fn replace_tail(&mut self, base: LogEnd, voters: &[Voter]) -> Attempt {
+    /// A new leader truncates the node's log to `base`, and sends a voter set. Returns the end of its record.
+    async fn replace_tail(&mut self, base: LogEnd, voters: &[Voter]) -> Attempt<LogEnd> {
         let fetch = self.lead_from(base).await?;
-        self.append_voters(fetch, voters).await.map(drop)
+        Ok(self.append_voters(fetch, voters).await?.log)
     }
 
     pub(super) async fn append_voters(&mut self, fetch: Fetch, voters: &[Voter]) -> Attempt<Fetch> {
