@@ -2,7 +2,7 @@
 
 use highwater_conformance_history::kafka::Op;
 use highwater_wire::Uuid;
-use highwater_wire::messages::describe_quorum::response::ReplicaState;
+use highwater_wire::messages::describe_quorum::response::{PartitionData, ReplicaState};
 use tokio::time::sleep;
 
 use super::contents::Contents;
@@ -12,6 +12,7 @@ use super::others::{Attempt, Miss, Others, QUIET};
 use super::{FAR, Halt, played_uuid};
 use crate::wire::describe_quorum;
 use crate::workload::kafka::client::TIMEOUT;
+use crate::workload::scripts::sorted;
 use crate::workload::{Nemesis, Requirement};
 
 const DESCRIBES: Requirement =
@@ -76,13 +77,12 @@ impl Others {
             .await?;
         }
 
-        if voter.directory != Uuid::ZERO {
-            // With another directory it is an observer, and its entry as a voter stays as it was.
-            let wiped = Replica { directory: played_uuid(voter.id), ..voter };
-            self.fetch_as(wiped, (tail.0, tail.1 - 1)).await?;
-            let both = [tail.1, tail.1 - 1].map(|offset| (offset, CaughtUp::Never));
-            self.expect_progress(voter, both, "a fetch from a new disk").await?;
-        }
+        // With another directory it is an observer, and its entry as a voter stays as it was. A static voter has only one.
+        let wiped = Replica { directory: played_uuid(voter.id), ..voter };
+        self.fetch_as(wiped, (tail.0, tail.1 - 1)).await?;
+        let offsets = (voter.directory != Uuid::ZERO).then_some(tail.1).into_iter().chain([tail.1 - 1]);
+        let entries = Vec::from_iter(offsets.map(|offset| (offset, CaughtUp::Never)));
+        self.expect_progress(voter, entries, "a fetch from a new disk").await?;
         let mut log = Contents::after(end);
         self.read_on(&mut log).await?;
         let before = log.end;
@@ -102,6 +102,27 @@ impl Others {
         self.install(&[]).await.map(drop)
     }
 
+    async fn description(&mut self) -> Attempt<PartitionData> {
+        let response = self.client.ask(self.cluster.node, describe_quorum(), i16::MAX, TIMEOUT).await?;
+        let quorum = response.topics.into_iter().flat_map(|it| it.partitions).find(|it| it.error_code == 0);
+        quorum.ok_or_else(|| Miss::Late("it refused DescribeQuorum".to_owned()))
+    }
+
+    /// A change that is not committed has already moved `changed` to the voters, or to the observers.
+    pub(super) async fn expect_change(&mut self, voters: &[i32], changed: Replica) -> Attempt {
+        let (quorum, id) = (self.description().await?, changed.id);
+        let [listed, observers] =
+            [&quorum.current_voters, &quorum.observers].map(|all| sorted(all.iter().map(|it| it.replica_id)));
+        let entries = listed.iter().chain(&observers).filter(|it| **it == id).count();
+        if listed == voters && entries == 1 {
+            return Ok(());
+        }
+        Err(Miss::Late(format!(
+            "DescribeQuorum has the voters {listed:?} and the observers {observers:?}, \
+             instead of the voters {voters:?} and one entry for replica {id}"
+        )))
+    }
+
     /// The leader may append or resign at any time, but not in every attempt.
     async fn expect_progress(
         &mut self,
@@ -109,9 +130,7 @@ impl Others {
         expected: impl IntoIterator<Item = Progress>,
         after: &str,
     ) -> Attempt {
-        let response = self.client.ask(self.cluster.node, describe_quorum(), i16::MAX, TIMEOUT).await?;
-        let quorum = response.topics.iter().flat_map(|it| &it.partitions).find(|it| it.error_code == 0);
-        let quorum = quorum.ok_or_else(|| Miss::Late("it refused DescribeQuorum".to_owned()))?;
+        let quorum = self.description().await?;
         let all = quorum.current_voters.iter().chain(&quorum.observers);
         let found = Vec::from_iter(all.filter(|it| it.replica_id == replica.id).map(progress));
         let (id, expected) = (replica.id, Vec::from_iter(expected));

@@ -78,6 +78,7 @@ impl Others {
         require(USES_LAST_SET, log.has_voter(&self.new_entry()), text)?;
         let too_few = &all[..voters.len() / 2 - 1];
         self.fetch_in_vain(USES_LAST_SET, too_few, (before, log.end), &voters).await?;
+        self.expect_change(&voters, new_voter()).await?;
         let text = "confirmed AddRaftVoter before a majority of the new voters had it";
         require(AWAITS_COMMIT, !matches!(addition.result(), Some(Ok(()))), text)?;
         let early = self.begin_request(self.removal(all[0]), |it| it.error_code);
@@ -93,6 +94,7 @@ impl Others {
         self.fetch_each(too_few, log.end).await?;
         let removal = self.remove(all[0], &mut voters, &mut log).await?;
         self.fetch_in_vain(USES_LAST_SET, &all[..voters.len() / 2], (before, log.end), &voters).await?;
+        self.expect_change(&voters, all[0]).await?;
         self.commit_with(&all[1..=voters.len() / 2], log.end).await?;
         match removal.await_confirmation("the change was committed").await? {
             true => Ok(()),
@@ -107,6 +109,7 @@ impl Others {
         self.remove(self.cluster.leader, &mut voters, &mut log).await?;
         let half = all.len() / 2;
         self.fetch_in_vain(LEAVES, &all[..half], (before, log.end), &voters).await?;
+        self.expect_change(&voters, self.cluster.leader).await?;
         // Without these fetches it would resign for lack of a majority.
         self.fetch_until_resigned(&all, |_| log.end, "after its removal was committed").await?;
         self.next("EndQuorumEpoch", |it| matches!(it.body, Body::End { .. }))
