@@ -1,8 +1,8 @@
 //! Listens in place of dead voters, and hands over the quorum's requests to them.
 
 use std::error::Error;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -17,12 +17,13 @@ use highwater_wire::messages::{
     FetchSnapshotResponse, UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch,
     end_quorum_epoch, fetch_snapshot, vote,
 };
-use highwater_wire::{ApiKey, EncodeError, ErrorCode, Message};
+use highwater_wire::{ApiKey, EncodeError, ErrorCode, Message, Uuid};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::messages::{LogEnd, Reply};
+use super::Cluster;
+use super::messages::{LogEnd, Replica, Reply};
 use crate::probe::METADATA_LOG;
 use crate::wire::METADATA_TOPIC;
 use crate::workload::kafka::client::Sendable;
@@ -111,6 +112,8 @@ pub(super) struct VoterRequests {
 
 pub(super) struct Listeners {
     pub(super) voter_requests: Arc<VoterRequests>,
+    /// The first request that lacks a replica's id, directory id or endpoints.
+    pub(super) misnamed: Arc<OnceLock<String>>,
     pub(super) received: mpsc::Receiver<Received>,
     _tasks: JoinSet<()>,
 }
@@ -118,7 +121,7 @@ pub(super) struct Listeners {
 impl Listeners {
     /// Takes each voter's id and transcript with a host and a port. `versions` are the node's own.
     pub(super) fn bind(
-        node: Node,
+        cluster: &Cluster,
         ports: &[(i32, TranscriptWriter, (String, u16))],
         mut versions: ApiVersionsResponse,
     ) -> io::Result<Self> {
@@ -129,10 +132,19 @@ impl Listeners {
         });
         let ((requests, received), mut tasks) = (mpsc::channel(CONNECTIONS_MAX), JoinSet::new());
         let voter_requests = Arc::new(VoterRequests::default());
+        let misnamed = Arc::new(OnceLock::new());
         for (id, transcript, (host, port)) in ports {
             let voter = Voter {
                 id: *id,
-                node,
+                directory: cluster
+                    .followers
+                    .iter()
+                    .find(|it| it.id == *id)
+                    .map_or(Uuid::ZERO, |it| it.directory),
+                node: cluster.node,
+                sender: cluster.leader,
+                is_dynamic: !cluster.voters.is_empty(),
+                misnamed: misnamed.clone(),
                 transcript: transcript.clone(),
                 versions: versions.clone(),
                 requests: requests.clone(),
@@ -140,15 +152,19 @@ impl Listeners {
             };
             tasks.spawn(voter.listen(TcpListener::bind(host, *port, 16)?));
         }
-        Ok(Self { voter_requests, received, _tasks: tasks })
+        Ok(Self { voter_requests, misnamed, received, _tasks: tasks })
     }
 }
 
 #[derive(Clone)]
 struct Voter {
     id: i32,
+    directory: Uuid,
     /// The one that sends it requests.
     node: Node,
+    sender: Replica,
+    is_dynamic: bool,
+    misnamed: Arc<OnceLock<String>>,
     transcript: TranscriptWriter,
     versions: ApiVersionsResponse,
     requests: mpsc::Sender<Received>,
@@ -241,27 +257,60 @@ impl Voter {
         self.transcript.received(self.node, format!("{} v{}", header.api.name(), header.version), body);
     }
 
+    fn expect(&self, header: &ApiHeader, holds: bool, lacking: &str) {
+        if !holds {
+            self.misnamed.get_or_init(|| format!("sent {} without {lacking}", header.api.name()));
+        }
+    }
+
+    /// `directory` is `None` if the request has no such field.
+    fn expect_sender(&self, header: &ApiHeader, id: i32, directory: Option<Uuid>) {
+        self.expect(header, id == self.sender.id, "its own id");
+        let is_own = directory.is_none_or(|it| it == self.sender.directory);
+        self.expect(header, is_own || !self.is_dynamic, "its own directory id");
+    }
+
+    /// A voter with a new disk can only abstain if it is told which disk is meant. Another voter may share this address.
+    fn expect_receiver(&self, header: &ApiHeader, id: i32, directory: Uuid) {
+        let is_named = id >= 0 && (id != self.id || directory == self.directory);
+        self.expect(header, is_named || !self.is_dynamic, "the voter's id and directory id");
+    }
+
     /// The epoch and the body of a request to the quorum.
     fn decode(&self, header: &ApiHeader, bytes: Bytes) -> Result<Option<(i32, Body)>, Failure> {
         macro_rules! partition {
             ($request:ty) => {{
                 let request = <$request>::decode(header.version, bytes)?;
                 self.note_request(header, Some(Box::new(request.clone())));
-                let mut partitions = request.topics.into_iter().flat_map(|it| it.partitions);
-                partitions.next().ok_or("a request without a partition")?
+                let first = request.topics.iter().flat_map(|it| &it.partitions).next().cloned();
+                (request, first.ok_or("a request without a partition")?)
             }};
         }
         Ok(Some(match header.api {
             ApiKey::Vote => {
-                let it = partition!(VoteRequest);
+                let (request, it) = partition!(VoteRequest);
+                self.expect_sender(header, it.replica_id, Some(it.replica_directory_id));
+                self.expect_receiver(header, request.voter_id, it.voter_directory_id);
                 (
                     it.replica_epoch,
                     Body::Vote { pre_vote: it.pre_vote, log: (it.last_offset_epoch, it.last_offset) },
                 )
             }
-            ApiKey::BeginQuorumEpoch => (partition!(BeginQuorumEpochRequest).leader_epoch, Body::Begin),
+            ApiKey::BeginQuorumEpoch => {
+                let (request, it) = partition!(BeginQuorumEpochRequest);
+                self.expect_sender(header, it.leader_id, None);
+                self.expect_receiver(header, request.voter_id, it.voter_directory_id);
+                // The voter's set may lack the leader.
+                self.expect(
+                    header,
+                    !request.leader_endpoints.is_empty() || !self.is_dynamic,
+                    "its endpoints",
+                );
+                (it.leader_epoch, Body::Begin)
+            }
             ApiKey::EndQuorumEpoch => {
-                let it = partition!(EndQuorumEpochRequest);
+                let (_, it) = partition!(EndQuorumEpochRequest);
+                self.expect_sender(header, it.leader_id, None);
                 let candidates = it.preferred_candidates.iter().map(|it| it.candidate_id);
                 (
                     it.leader_epoch,
@@ -269,12 +318,15 @@ impl Voter {
                 )
             }
             ApiKey::Fetch => {
-                let it = partition!(FetchRequest);
+                let (request, it) = partition!(FetchRequest);
+                let id = request.replica_state.replica_id.max(request.replica_id);
+                self.expect_sender(header, id, Some(it.replica_directory_id));
                 let log = (it.last_fetched_epoch, it.fetch_offset);
                 (it.current_leader_epoch, Body::Fetch { log, high_watermark: it.high_watermark })
             }
             ApiKey::FetchSnapshot => {
-                let it = partition!(FetchSnapshotRequest);
+                let (request, it) = partition!(FetchSnapshotRequest);
+                self.expect_sender(header, request.replica_id, Some(it.replica_directory_id));
                 let snapshot = (it.snapshot_id.epoch, it.snapshot_id.end_offset);
                 (it.current_leader_epoch, Body::FetchSnapshot { snapshot, position: it.position })
             }

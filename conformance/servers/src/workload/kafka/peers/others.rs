@@ -21,6 +21,8 @@ use crate::workload::{Nemesis, Requirement, Stop};
 
 const KEEPS_ROLE: Requirement =
     ("kraft/observers/1", "that a controller neither joins nor leaves the voters unless it is told to");
+const NAMES_REPLICAS: Requirement =
+    ("kraft/voters/8", "that a request to the quorum identifies its sender, and the voter that it is for");
 
 /// How long an attempt waits for what needs no timeout of the node.
 pub(super) const PROMPTLY: Duration = Duration::from_secs(5);
@@ -98,7 +100,7 @@ impl Peers<'_, '_> {
         let versions = self.nemesis.until("a response to ApiVersions", ask).await?;
         let mut bound = Err(std::io::ErrorKind::TimedOut.into());
         let is_bound = async || {
-            bound = Listeners::bind(cluster.node, &ports, versions.clone());
+            bound = Listeners::bind(&cluster, &ports, versions.clone());
             bound.is_ok()
         };
         self.nemesis.wait_for(PROMPTLY, is_bound).await?;
@@ -162,7 +164,9 @@ impl Others {
             self.log_ends.clear();
             let result = attempt(self).await;
             let changes = self.listeners.voter_requests.changes.load(Ordering::Relaxed);
+            let misnamed = self.listeners.misnamed.get().cloned();
             match require(KEEPS_ROLE, changes == 0, "sent AddRaftVoter or RemoveRaftVoter by itself")
+                .and(require(NAMES_REPLICAS, misnamed.is_none(), misnamed.unwrap_or_default()))
                 .and(result)
             {
                 Ok(result) => Ok(Ok(result)),
