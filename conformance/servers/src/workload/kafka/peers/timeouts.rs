@@ -6,11 +6,12 @@ use highwater_conformance_history::kafka::Op;
 use highwater_wire::ErrorCode;
 use tokio::time::{Instant, sleep};
 
+use super::candidates::ONE_VOTE;
 use super::followers::observer;
 use super::leaders::FETCHES_SNAPSHOTS;
 use super::listeners::{Body, Request};
 use super::messages::Replica;
-use super::others::{Attempt, Miss, Others, QUIET};
+use super::others::{Attempt, Miss, Others, QUIET, require};
 use super::snapshots::{PART, REPLACES};
 use super::voters::{ANNOUNCES, grant};
 use super::{FAR, Halt, PATIENCE};
@@ -162,9 +163,17 @@ impl Others {
             self.tell(self.cluster.vote(self.cluster.followers[0], self.epoch, (0, 0))).await?;
             match self.await_campaign(RIVALRY).await {
                 Err(Miss::Late(_)) if began.elapsed() < PATIENCE => {}
-                result => return result,
+                result => break result?,
             }
         }
+        // It has no vote and no leader in this epoch. To ask for pre-votes is no reason to refuse one, or to forget it.
+        for (place, is_granted) in [(0, true), (1, false)] {
+            let vote = self.cluster.vote(self.cluster.followers[place], self.epoch, (self.epoch - 1, FAR));
+            let reply = self.tell(vote).await?;
+            let text = format!("asked for pre-votes, and then gave {reply} to candidate {} of 2", place + 1);
+            require(ONE_VOTE, reply.is_granted == is_granted, text)?;
+        }
+        Ok(())
     }
 
     /// One voter refuses and the others are silent, so only a timeout ends the round.
