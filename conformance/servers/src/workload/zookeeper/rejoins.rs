@@ -19,6 +19,15 @@ use crate::workload::{Completed, FAILS_OVER, RECOVERS, Reason};
 /// A synchronisation that takes longer than a short `syncLimit`, and far less than `initLimit`.
 const SLOW_SYNCHRONISATION: &str = "delay 2700ms all NEWLEADER";
 
+/// The same for one learner. It also outlasts `syncLimit` if that begins with a write during the synchronisation.
+const SLOW_JOIN: &str = "delay 3200ms all NEWLEADER";
+
+/// Longer than a leader with a short `syncLimit` takes to drop a follower.
+const IDLE: Duration = Duration::from_secs(3);
+
+/// A quarter of the ensembles play each. All take long, so none plays two.
+const SLOW_SEQUENCES: [&str; 4] = ["paused-new-leader", "slow-synchronisation", "slow-join", "idle-epoch"];
+
 /// Rules that stop a new leader at each step of its epoch's establishment.
 const SILENCES: [&str; 3] = ["hold all LEADERINFO", "hold all NEWLEADER", "hold all UPTODATE"];
 
@@ -44,16 +53,18 @@ impl ZooKeeper {
         for (is_first, is_idle) in [(false, false), (true, false), (false, true), (true, true)] {
             self.lose_tail(nemesis, is_first, is_idle).await?;
         }
-        // The ensembles of a run have consecutive seeds, so it plays both.
-        if self.context.seed.is_multiple_of(4) {
-            statuses.record_sequence("slow-synchronisation", Some(Reason::NotDrawn));
-            statuses.record_sequence("paused-new-leader", self.silence_new_leader(nemesis).await?.err());
-            return Ok(USUAL_CHANGES + SILENT_CHANGES);
+        // The ensembles of a run have consecutive seeds, so it plays all.
+        let (place, played, changes) = match self.context.seed % 8 {
+            0 | 4 => (0, self.silence_new_leader(nemesis).await?, USUAL_CHANGES + SILENT_CHANGES),
+            1 | 2 => (1, self.synchronise_slowly(nemesis).await.map(Ok)?, USUAL_CHANGES),
+            3 | 6 => (2, self.join_slowly(nemesis).await.map(Ok)?, USUAL_CHANGES),
+            _ => (3, self.leave_epoch_idle(nemesis).await.map(Ok)?, USUAL_CHANGES),
+        };
+        for (other, name) in SLOW_SEQUENCES.into_iter().enumerate() {
+            let reason = if other == place { played.clone().err() } else { Some(Reason::NotDrawn) };
+            statuses.record_sequence(name, reason);
         }
-        statuses.record_sequence("paused-new-leader", Some(Reason::NotDrawn));
-        statuses.record_sequence("slow-synchronisation", None);
-        self.synchronise_slowly(nemesis).await?;
-        Ok(USUAL_CHANGES)
+        Ok(changes)
     }
 
     /// A write waits for a follower that is joining. It must commit, although no later proposal follows.
@@ -173,6 +184,46 @@ impl ZooKeeper {
         nemesis.require(FAILS_OVER, "an epoch whose synchronisation takes 2.7 s", are_in_sync).await?;
         nemesis.release();
         Ok(())
+    }
+
+    /// A learner acknowledges no proposal until it is in sync. If its leader held that against it, it could never join a busy one.
+    async fn join_slowly(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let all = nemesis.all();
+        let leader = self.require_service(nemesis, &all, 1).await?;
+        let joiner = self.other_voters(leader)[0];
+        let others = nemesis.others(joiner);
+        nemesis.kill(&[joiner])?;
+        nemesis.add_rule(SLOW_JOIN)?;
+        nemesis.start(&[joiner])?;
+        let has_joined = async || {
+            let leader = self.leader_of(&others).await?;
+            self.session.call_on(leader, vec![self.requests.blind_write()]).await?;
+            self.leader_of(&all).await
+        };
+        let step = format!("n{joiner} to join amid writes, with a synchronisation that takes 3.2 s");
+        nemesis.until(&step, has_joined).await?;
+        nemesis.release();
+        Ok(())
+    }
+
+    /// The ACK of NEWLEADER covers the whole history, so the followers of an epoch without writes owe their leader nothing.
+    async fn leave_epoch_idle(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        let all = nemesis.all();
+        nemesis.kill(&all)?;
+        nemesis.start(&all)?;
+        let keeps_client = async || {
+            self.session.disconnect();
+            let leader = self.leader_of(&all).await?;
+            if self.is_ahead_of_followers() {
+                self.session.call_on(leader, vec![self.requests.blind_write()]).await?;
+            }
+            // Resuming a session is no write.
+            let follower = self.other_voters(leader)[0];
+            self.session.call_on(follower, vec![ping()]).await?;
+            self.session.listen(IDLE).await;
+            self.session.node().map(drop).ok_or_else(|| format!("n{follower} has closed the connection"))
+        };
+        nemesis.until("a follower to keep a client for 3 s, in an epoch without writes", keeps_client).await
     }
 
     /// The servers that are joining a leader must give it up if it falls silent.
