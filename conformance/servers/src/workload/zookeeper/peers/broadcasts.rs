@@ -265,6 +265,10 @@ impl Peers {
         let (mut sent, mut uncommitted) = (last, VecDeque::new());
         loop {
             match link.receive().await? {
+                // If both crashed before the rest came, the learner would have lost what it had acknowledged.
+                Some((packet::SNAP, zxid, _)) if zxid < last => {
+                    return Err(format!("a learner that has {last:#x} was sent a snapshot of {zxid:#x}"));
+                }
                 Some((packet::SNAP, ..)) => return Ok(true),
                 Some((packet::NEW_LEADER, ..)) => break,
                 Some((packet::PROPOSAL, zxid, _)) if zxid <= sent => {

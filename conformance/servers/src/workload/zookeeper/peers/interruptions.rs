@@ -61,12 +61,21 @@ impl Peers {
         .await
     }
 
-    /// The server leads, and a learner lacks what [`Self::repeat_truncated`] has sent twice.
+    /// The server leads, and a learner lacks what [`Self::repeat_truncated`] has sent twice. Another has a transaction
+    /// of the second leader, and must lose only that, even if the server has not applied its own log yet.
     async fn pass_on_repeated(&mut self) -> Played {
         let (own, _quorum) = self.begin_synchronisation(|own| (own.epoch, own.zxid)).await?;
         let kept = own.zxid - COUNT;
         let ends = Vec::from_iter((1..=COUNT / BATCH).map(|batch| kept + batch * BATCH));
-        self.gets_snapshot(own, kept, &ends).await.map(drop)
+        self.gets_snapshot(own, kept, &ends).await?;
+        let epoch = (own.zxid >> 32) + 1;
+        let last = (epoch << 32) + 1;
+        match self.join(self.asker, own.epoch.min(epoch), last).await?.receive().await? {
+            Some((packet::TRUNC | packet::SNAP, zxid, _)) if zxid == own.zxid => Ok(()),
+            other => {
+                Err(format!("a learner at {last:#x} got {other:x?}, not TRUNC or SNAP with {:#x}", own.zxid))
+            }
+        }
     }
 
     /// Half of a DIFF arrives, and then the server is elected. It may have kept that half or not.
