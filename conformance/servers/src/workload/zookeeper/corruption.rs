@@ -38,6 +38,11 @@ impl ZooKeeper {
         let node = nemesis.others(leader).pop().unwrap_or(leader);
         let files =
             nemesis.files(node).ok_or_else(|| Stop::Inconclusive(format!("n{node} has no directory")))?;
+        // The snapshots would make an earlier file obsolete.
+        let earlier = match self.damages_earlier_log() {
+            true => Some(self.damage_log(nemesis, node).await?),
+            false => None,
+        };
         let old = closed_files(&*files);
         self.create(nemesis, node, IN_SNAPSHOT).await?;
         let [snapshot, purge] = match self.await_snapshots(nemesis, UNTIL_PURGE).await? {
@@ -48,9 +53,30 @@ impl ZooKeeper {
             ],
             lack => [lack.clone(), lack],
         };
-        self.create(nemesis, node, IN_LOG).await?;
-        let log = self.damage(nemesis, node, ("log", |it| zxid(it, "log.").is_some()), IN_LOG).await?;
+        let log = match earlier {
+            Some(log) => log,
+            None => self.damage_log(nemesis, node).await?,
+        };
         Ok([snapshot, purge, log])
+    }
+
+    /// A leader repairs the end of a follower's log, and no hole in it. A single server shows how the last file is read.
+    fn damages_earlier_log(&self) -> bool {
+        self.context.nodes().len() == 2
+    }
+
+    /// All servers restart after this. Their next log files begin with a new epoch, so the zxids would show no hole before them.
+    pub(super) async fn prepare_damage(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        if !self.damages_earlier_log() || nemesis.can_corrupt().is_err() {
+            return Ok(());
+        }
+        let node = nemesis.all()[0];
+        self.create(nemesis, node, IN_LOG).await
+    }
+
+    async fn damage_log(&mut self, nemesis: &mut Nemesis<'_, Op>, node: Node) -> Result<Completed, Stop> {
+        self.create(nemesis, node, IN_LOG).await?;
+        self.damage(nemesis, node, ("log", |it| zxid(it, "log.").is_some()), IN_LOG).await
     }
 
     async fn create(

@@ -273,6 +273,7 @@ impl ZooKeeper {
             }
             // Each server reads its own files at least once.
             if all.len() <= 2 {
+                self.prepare_damage(nemesis).await?;
                 for node in all.iter() {
                     nemesis.stop(*node).await?;
                 }
