@@ -53,6 +53,7 @@ mod lost_broker;
 mod lowered_limits;
 mod malformed_batches;
 mod markers;
+mod mixed_permissions;
 mod moves;
 mod names;
 mod neighbours;
@@ -357,6 +358,7 @@ pub(super) const ACL_SCRIPTS: Table<Script> = table! {
     ACLS => authorization::{topic_permissions, group_permissions, transaction_permissions, cluster_permissions};
     ACLS => authorization::{missing_topic_permissions};
     ACLS => principals::{forwarded_principals};
+    ACLS => mixed_permissions::{mixed_topics, mixed_offsets, mixed_subscriptions, mixed_groups};
 };
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
