@@ -62,6 +62,11 @@ impl Acl {
         Self { pattern: PatternType::Any, principal: "".into(), host: "".into(), ..any }
     }
 
+    /// The same ACL for all names that begin with its own.
+    pub(super) fn prefixed(self) -> Self {
+        Self { pattern: Prefixed, ..self }
+    }
+
     /// The same ACL for another principal, at [`OTHER_HOST`].
     pub(super) fn for_remote(self, principal: &str) -> Self {
         Self { principal: principal.into(), host: OTHER_HOST.to_string().into(), ..self }
@@ -218,7 +223,7 @@ pub(super) async fn acl_patterns(s: &mut Script) -> Step {
     topic.create_partitions(1).await?;
     let (prefix, name, longer) = (&*s.name.clone(), &*topic.name.clone(), &*format!("{}s", topic.name));
     let (allow, deny) = (|name| Acl::new(Allow, All, Topic, name), |name| Acl::new(Deny, All, Topic, name));
-    let prefixed = |acl| Acl { pattern: Prefixed, ..acl };
+    let prefixed = Acl::prefixed;
     let of = |principal: &str, acl| Acl { principal: principal.into(), ..acl };
     let elsewhere = |acl| Acl { host: OTHER_HOST.to_string().into(), ..acl };
     let cases = [

@@ -10,6 +10,7 @@ mod bursts;
 mod cleaner_passes;
 mod cleanup;
 mod cluster;
+mod cluster_denials;
 mod codec_formats;
 mod compacted_logs;
 mod compaction_gaps;
@@ -359,6 +360,7 @@ pub(super) const ACL_SCRIPTS: Table<Script> = table! {
     ACLS => authorization::{missing_topic_permissions};
     ACLS => principals::{forwarded_principals};
     ACLS => mixed_permissions::{mixed_topics, mixed_offsets, mixed_subscriptions, mixed_groups};
+    ACLS => cluster_denials::{cluster_denials};
 };
 
 pub(super) async fn run(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
