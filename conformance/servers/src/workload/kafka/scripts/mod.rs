@@ -270,7 +270,7 @@ impl Scripted for Kafka {
         GROUPS => stable_groups::{stable_groups};
         GROUPS => loading_coordinators::{loading_groups};
         GROUPS => stored_keys::{stored_keys};
-        GROUPS => stored_values::{stored_values};
+        GROUPS => stored_values::{stored_values, stored_consumers};
         GROUPS => uniform_assignor::{uniform_targets};
         GROUPS => offsets::{subscribed_offsets, stored_lengths, unseen_deletion};
         GROUPS => reloads::{reloaded_groups};

@@ -1,20 +1,27 @@
-//! Reads the values of offsets and classic groups in `__consumer_offsets`, as lag monitors do.
+//! Reads the values of offsets and groups in `__consumer_offsets`, as lag monitors do.
 
-use highwater_wire::ApiKey;
 use highwater_wire::messages::OffsetCommitRequest;
+use highwater_wire::{ApiKey, Uuid};
 
+use super::consumer_groups::Consumer;
 use super::groups::Member;
 use super::offsets::{COMMIT_BY_ID, WITH_RETENTION};
 use super::script::{HOUR_MS, LONG_MS, Script, needs};
 use super::stored_keys::{Key, Log};
-use crate::workload::scripts::{Step, same, wrong};
+use crate::workload::scripts::{Step, eventually, same, wrong};
 
-/// The first flexible version of both values, and the last one known.
+/// The first flexible version of the values of offsets and classic groups, and the last one known.
 const FLEXIBLE: i16 = 4;
+
+/// The states of a consumer group's member.
+const STABLE: u8 = 0;
+const UNREVOKED_PARTITIONS: u8 = 1;
+const UNRELEASED_PARTITIONS: u8 = 2;
 
 /// A value whose fields are compared in order.
 struct Value {
     version: i16,
+    is_flexible: bool,
     /// Its record's timestamp.
     written: i64,
     rest: Vec<u8>,
@@ -25,7 +32,14 @@ impl Value {
         log.catch_up().await?;
         let found = log.keys.get(&key).and_then(|it| Some((it.0, it.1.split_first_chunk()?)));
         let (written, (version, rest)) = found.ok_or_else(|| wrong("a stored value", &"none", &key))?;
-        Ok(Self { version: i16::from_be_bytes(*version), written, rest: rest.to_vec() })
+        let version = i16::from_be_bytes(*version);
+        Ok(Self { version, is_flexible: version >= FLEXIBLE, written, rest: rest.to_vec() })
+    }
+
+    async fn of_consumers(log: &mut Log, key: Key) -> Step<Self> {
+        let value = Self::read(log, key).await?;
+        needs(value.version == 0, "version 0 of a consumer group's records")?;
+        Ok(Self { is_flexible: true, ..value })
     }
 
     fn take(&mut self, count: usize) -> Vec<u8> {
@@ -39,9 +53,27 @@ impl Value {
     /// In a flexible version it must be shorter than 127 bytes.
     fn has_string(&mut self, field: &str, text: Option<&str>) -> Step {
         let length = text.map_or(-1, |it| it.len() as i16);
-        let prefix =
-            if self.version < FLEXIBLE { length.to_be_bytes().into() } else { vec![(length + 1) as u8] };
+        let prefix = if self.is_flexible { vec![(length + 1) as u8] } else { length.to_be_bytes().into() };
         self.has(field, &[&prefix, text.unwrap_or_default().as_bytes()].concat())
+    }
+
+    /// Whether a structure ends with a tagged field, as some do from Kafka 4.3. It must have the tag 0 and this length.
+    fn has_tag(&mut self, field: &str, length: u8) -> Step<bool> {
+        let is_tagged = self.take(1) != [0];
+        if is_tagged {
+            self.has(&format!("tag and length of the {field}"), &[0, length])?;
+        }
+        Ok(is_tagged)
+    }
+
+    /// A list that is empty, or has partition 0 of a topic, perhaps with the epoch in which that was assigned.
+    fn has_partitions(&mut self, field: &str, owned: Option<(Uuid, i32)>) -> Step {
+        let Some((topic, epoch)) = owned else { return self.has(field, &[1]) };
+        self.has(field, &[&[2][..], &topic.0.to_be_bytes(), &[2, 0, 0, 0, 0]].concat())?;
+        if self.has_tag("assignment epochs", 5)? {
+            self.has("assignment epochs", &[&[2][..], &epoch.to_be_bytes()].concat())?;
+        }
+        Ok(())
     }
 
     fn timestamp(&mut self, field: &str) -> Step<i64> {
@@ -125,4 +157,81 @@ pub(super) async fn stored_values(s: &mut Script) -> Step {
         check_group(log, member.generation.wrapping_add(1), None).await?;
     }
     Ok(())
+}
+
+/// The previous epoch is compared only if it is given, since it depends on when the coordinator computes a target.
+async fn check_assignment(
+    log: &mut Log,
+    member: &Consumer,
+    previous: Option<i32>,
+    state: u8,
+    [assigned, revoking]: [Option<(Uuid, i32)>; 2],
+) -> Step {
+    let key = Key::CurrentMemberAssignment(member.join.member_id.to_string());
+    let mut value = Value::of_consumers(log, key).await?;
+    value.has("member epoch", &member.epoch.to_be_bytes())?;
+    match previous {
+        Some(epoch) => value.has("previous member epoch", &epoch.to_be_bytes())?,
+        None => drop(value.take(4)),
+    }
+    value.has("member state", &[state])?;
+    value.has_partitions("assigned partitions", assigned)?;
+    value.has_partitions("partitions pending revocation", revoking)
+}
+
+/// The records of a consumer group, while its only partition passes from one member to another.
+pub(super) async fn stored_consumers(s: &mut Script) -> Step {
+    s.create_group(1).await?;
+    let s = &mut s.other("stored");
+    let log = &mut Log::open(s).await?;
+    s.lengthen_sessions().await?;
+    let [mut first, mut second] = ["a", "b"].map(|id| Consumer::new(s, id));
+    first.join.instance_id = Some("instance".into());
+    first.join.server_assignor = Some("uniform".into());
+    s.settle(&mut [&mut first], &[1]).await?;
+    let (epoch, owned) = (first.epoch, Some((s.partition.id, first.epoch)));
+    check_assignment(log, &first, None, STABLE, [owned, None]).await?;
+
+    let described = s.describe_consumers().await?.members;
+    let mut value = Value::of_consumers(log, Key::MemberMetadata("a".to_owned())).await?;
+    value.has_string("instance id", Some("instance"))?;
+    value.has_string("rack", Some("rack"))?;
+    value.has_string("client id", Some(&s.client.name))?;
+    value.has_string("client host", described.first().map(|it| &*it.client_host))?;
+    value.has("number of subscribed topics", &[2])?;
+    value.has_string("subscribed topic", Some(&s.partition.name))?;
+    value.has_string("regular expression", Some(""))?;
+    value.has("rebalance timeout", &LONG_MS.to_be_bytes())?;
+    value.has_string("assignor", Some("uniform"))?;
+
+    first.join.subscribed_topic_names = Some(Vec::new());
+    first.send(s, first.full()).await?;
+    eventually!(s, "the partitions of a member without topics", first.beat(s).await?, 0);
+    check_assignment(log, &first, None, UNREVOKED_PARTITIONS, [None, owned]).await?;
+    eventually!(
+        s,
+        "a new member's epoch",
+        {
+            second.beat(s).await?;
+            second.epoch
+        },
+        s.describe_consumers().await?.group_epoch
+    );
+    check_assignment(log, &second, None, UNRELEASED_PARTITIONS, [None, None]).await?;
+
+    let newest = second.epoch.to_be_bytes();
+    Value::of_consumers(log, Key::ConsumerGroupMetadata).await?.has("group epoch", &newest)?;
+    let mut value = Value::of_consumers(log, Key::TargetAssignmentMetadata).await?;
+    value.has("assignment epoch", &newest)?;
+    if value.has_tag("assignment's time", 8)? {
+        value.timestamp("assignment's time")?;
+    }
+    for (id, target) in [("a", None), ("b", owned)] {
+        let key = Key::TargetAssignmentMember(id.to_owned());
+        Value::of_consumers(log, key).await?.has_partitions("target", target)?;
+    }
+
+    first.owned.clear();
+    first.beat(s).await?;
+    check_assignment(log, &first, Some(epoch), STABLE, [None, None]).await
 }
