@@ -42,7 +42,7 @@ struct Requester {
 
 impl Requester {
     fn with_only(operation: AclOperation) -> Self {
-        let implied = (operation == Alter).then_some(Describe);
+        let implied = matches!(operation, Alter | Delete).then_some(Describe);
         let allowed = [operation].into_iter().chain(implied).collect();
         Self { principal: format!("User:may-{operation}"), host: OTHER_HOST, allowed }
     }
