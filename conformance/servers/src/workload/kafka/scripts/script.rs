@@ -234,7 +234,7 @@ impl Script {
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
         self.may_have_repeated = false;
-        let began = Instant::now();
+        let (began, mut resends) = (Instant::now(), 0..VERIFICATION_RESENDS);
         let is_final =
             |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
         loop {
@@ -255,6 +255,12 @@ impl Script {
             };
             let failure = match response.map(part) {
                 Ok(None) => return Err(no_entry(&step)),
+                Ok(Some((code, _)))
+                    if is_other_refusal(R::API_KEY, code, expected) && resends.next().is_some() =>
+                {
+                    sleep_ms(20).await;
+                    continue;
+                }
                 Ok(Some((code, part))) if code == expected || is_final(code) => return Ok((code, part)),
                 Ok(Some((code, _))) => Failure::Code(code),
                 Err(failure) if failure.is_unsupported() => {
@@ -314,6 +320,16 @@ const METADATA_LAG: Duration = Duration::from_secs(10);
 fn is_deleted(api: ApiKey, code: ErrorCode) -> bool {
     api == ApiKey::DeleteTopics
         && matches!(code, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+}
+
+/// How often a write is sent again for [`is_other_refusal`]. A broker that always gives the other error still fails.
+const VERIFICATION_RESENDS: u32 = 8;
+
+/// Kafka 4.3.1 chooses between these two errors by the version of the first of the writes that it verifies together.
+fn is_other_refusal(api: ApiKey, code: ErrorCode, expected: ErrorCode) -> bool {
+    let both = [ErrorCode::INVALID_TXN_STATE, ErrorCode::TRANSACTION_ABORTABLE];
+    matches!(api, ApiKey::Produce | ApiKey::TxnOffsetCommit)
+        && (both == [code, expected] || both == [expected, code])
 }
 
 pub(super) fn is_temporary(code: ErrorCode) -> bool {

@@ -169,21 +169,8 @@ impl Model {
                 producer.sequences.extend((log.epoch == Some(epoch)).then_some((index, log.next_sequence)));
                 s.partition.index = index;
                 let request = producer.next_write(s, "k");
-                // Kafka 4.3.1 chooses between these by the first of the verifications that it sends together.
-                if [ErrorCode::INVALID_TXN_STATE, ErrorCode::TRANSACTION_ABORTABLE].contains(&code) {
-                    eventually!(
-                        s,
-                        step,
-                        {
-                            s.version = Some(version);
-                            s.ask(step, request.clone(), code).await?.0
-                        },
-                        code
-                    );
-                } else {
-                    s.version = Some(version);
-                    s.gets(step, request, code).await?;
-                }
+                s.version = Some(version);
+                s.gets(step, request, code).await?;
                 epoch
             }
             End(version, result) => {
