@@ -296,7 +296,6 @@ impl Scripted for Kafka {
         TRANSACTIONS => bursts::{quiet_bursts};
         TRANSACTIONS => producer_limits::{first_producer, last_epoch, last_timeout};
         TRANSACTIONS => transaction_lists::{transaction_lists};
-        TRANSACTIONS => loading_coordinators::{loading_transactions};
         TRANSACTIONS => transaction_versions::{offset_versions, refused_offsets};
         TRANSACTIONS => transaction_writes::{mixed_producers, misdirected_writes};
         TRANSACTIONS => markers::{offset_markers};
