@@ -32,6 +32,7 @@ impl Acls {
             s.ok(step, deleting_acls(&old)).await?;
         }
         if !acls.is_empty() {
+            s.undo_with(deleting_acls(acls));
             s.ok(step, creating_acls(acls)).await?;
         }
         let mark = [Acl::new(Deny, Describe, Topic, &s.name)];
@@ -116,11 +117,7 @@ pub(super) async fn cluster_denials(s: &mut Script) -> Step {
 
     s.await_stage(Stage::Idle).await?;
     let mut acls = Acls { current: Vec::new(), marker: s.other("marker"), is_marked: false };
-    let mut result = try_descriptions(s, &mut acls, &hidden.name).await;
-    if result.is_ok() {
-        result = try_idempotence(s, &mut acls).await;
-    }
-    // The other scripts go on after a failure too.
-    let lifted = acls.set(&[]).await;
-    result.and(lifted)
+    try_descriptions(s, &mut acls, &hidden.name).await?;
+    try_idempotence(s, &mut acls).await?;
+    acls.set(&[]).await
 }

@@ -365,9 +365,10 @@ pub(super) async fn refused_deletions(s: &mut Script) -> Step {
     // Each record has the name of its group, so not even a tombstone fits.
     let mut long = s.other_group(&"n".repeat(BATCH_BYTES)).await?;
     let (mut log, key) = (s.internal_topic(OFFSETS_TOPIC), "max.message.bytes");
+    log.undo_with(log.alter(DELETE, key, ""));
     log.ok("the offsets' log", log.alter(SET, key, &BATCH_BYTES.to_string())).await?;
-    let result = refuses(&mut long).await;
-    result.and(log.ok("the offsets' log", log.alter(DELETE, key, "")).await)?;
+    refuses(&mut long).await?;
+    log.ok("the offsets' log", log.alter(DELETE, key, "")).await?;
     eventually!(
         s,
         "the result of DeleteGroups once its records fit",

@@ -326,7 +326,7 @@ impl Scripted for Kafka {
     }
 
     async fn clean_up(script: Script) {
-        script.delete_own_topics().await;
+        script.clean_up().await;
     }
 }
 

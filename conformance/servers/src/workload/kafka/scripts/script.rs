@@ -51,7 +51,11 @@ pub(in crate::workload) struct Script {
     pub(super) may_have_repeated: bool,
     /// The topics that it and its forks have created.
     pub(super) topics: Arc<Mutex<BTreeSet<Str>>>,
+    /// The requests that take back what it and its forks have changed for the whole cluster.
+    pub(super) undos: Arc<Mutex<Vec<Undo>>>,
 }
+
+type Undo = Box<dyn for<'a> FnOnce(&'a mut Script) -> Boxed<'a, ()> + Send>;
 
 pub(super) fn same_code(api: ApiKey, step: &str, found: ErrorCode, expected: ErrorCode) -> Step {
     if found == expected {
@@ -101,6 +105,7 @@ impl Script {
             transcript,
             may_have_repeated: false,
             topics: Arc::default(),
+            undos: Arc::default(),
         }
     }
 
@@ -108,7 +113,8 @@ impl Script {
     pub(super) fn fork(&mut self) -> Self {
         let client = Client::new(&self.client.name, &self.client.shared, self.client.rng.fork());
         let new = Self::new(client, &self.name, self.attempt.clone());
-        Self { partition: self.partition.clone(), topics: Arc::clone(&self.topics), ..new }
+        let (topics, undos) = (Arc::clone(&self.topics), Arc::clone(&self.undos));
+        Self { partition: self.partition.clone(), topics, undos, ..new }
     }
 
     /// A fork that connects to the controllers' listeners.
@@ -123,10 +129,23 @@ impl Script {
         Self { name: format!("{}-{suffix}", self.name).as_str().into(), ..self.fork() }
     }
 
-    /// A script that ends early may leave a replica that is throttled, or that lacks what was committed in its name.
-    pub(super) async fn delete_own_topics(mut self) {
+    /// This request is sent if the script ends early.
+    pub(super) fn undo_with<R: Request>(&self, request: R) {
+        let undo: Undo =
+            Box::new(|s| Box::pin(async { s.whole("a script that has ended", request).await.map(drop) }));
+        lock(&self.undos).push(undo);
+    }
+
+    /// A script that ends early may leave ACLs or settings that break the others, or a replica that is throttled, or that
+    /// lacks what was committed in its name.
+    pub(super) async fn clean_up(mut self) {
         let topics = std::mem::take(&mut *lock(&self.topics));
+        let undos = std::mem::take(&mut *lock(&self.undos));
         let mut s = Self { attempt: self.attempt.for_cleanup(), ..self.fork() };
+        for undo in undos.into_iter().rev() {
+            // If the change stays, the scripts that it breaks say so.
+            drop(undo(&mut s).await);
+        }
         for name in topics {
             (s.name, s.version) = (name, Some(DELETE_BY_NAME));
             // The script may have deleted it. If it stays and does harm, the next wait for recovery says so.

@@ -186,7 +186,7 @@ impl Replay {
                 }
                 Err(end) => last = (end, player.transcript),
             }
-            player.script.delete_own_topics().await;
+            player.script.clean_up().await;
         }
         Err(last)
     }
@@ -204,7 +204,7 @@ impl Replay {
 
     async fn pass(&self, index: usize, player: Player) {
         player.script.client.shared.context.statuses.record_replay(&self.recording.names[index], None);
-        player.script.delete_own_topics().await;
+        player.script.clean_up().await;
     }
 }
 
