@@ -25,6 +25,9 @@ const SLOW_JOIN: &str = "delay 3200ms all NEWLEADER";
 /// Longer than a leader with a short `syncLimit` takes to drop a follower.
 const IDLE: Duration = Duration::from_secs(3);
 
+/// The longest session timeout may be shorter than [`IDLE`].
+const IDLE_PINGS: u32 = 6;
+
 /// A quarter of the ensembles play each. All take long, so none plays two.
 const SLOW_SEQUENCES: [&str; 4] = ["paused-new-leader", "slow-synchronisation", "slow-join", "idle-epoch"];
 
@@ -219,9 +222,12 @@ impl ZooKeeper {
             }
             // Resuming a session is no write.
             let follower = self.other_voters(leader)[0];
-            self.session.call_on(follower, vec![ping()]).await?;
-            self.session.listen(IDLE).await;
-            self.session.node().map(drop).ok_or_else(|| format!("n{follower} has closed the connection"))
+            for _ in 0..IDLE_PINGS {
+                self.session.call_on(follower, vec![ping()]).await?;
+                self.session.listen(IDLE / IDLE_PINGS).await;
+                self.session.node().ok_or_else(|| format!("n{follower} has closed the connection"))?;
+            }
+            Ok(())
         };
         nemesis.until("a follower to keep a client for 3 s, in an epoch without writes", keeps_client).await
     }
