@@ -203,9 +203,7 @@ fn report(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, known: Know
         }
         Verdict::Unhandled => context.statuses.violate(HANDLED, found()),
         Verdict::Withdrawn => {
-            context
-                .statuses
-                .violate(RETRIABLE, format!("{}. The cluster has served this API before", found()));
+            context.statuses.violate(RETRIABLE, format!("{}, although the cluster serves this API", found()));
         }
         Verdict::Persistent => {
             let found = format!("{}. This API gave that error in {FATAL_SECONDS} different seconds", found());
