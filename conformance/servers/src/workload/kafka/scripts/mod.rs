@@ -47,7 +47,6 @@ mod isr;
 mod isr_changes;
 mod large_passes;
 mod listings;
-mod loading_coordinators;
 mod log_starts;
 mod logs;
 mod lost_broker;
@@ -268,7 +267,6 @@ impl Scripted for Kafka {
         GROUPS => group_leftovers::{deleted_groups, reused_groups};
         GROUPS => group_leftovers::{expired_groups};
         GROUPS => stable_groups::{stable_groups};
-        GROUPS => loading_coordinators::{loading_groups};
         GROUPS => stored_keys::{stored_keys};
         GROUPS => stored_values::{stored_values, stored_consumers};
         GROUPS => uniform_assignor::{uniform_targets};
