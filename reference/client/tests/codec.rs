@@ -1,6 +1,6 @@
 //! Tests compression and decompression, in the framings that Kafka's clients use.
 
-use highwater_client::codec::{CodecError, compress, compressed, decompress, readable};
+use highwater_client::codec::{CodecError, check_framing, compress, compressed, decompress, readable};
 use highwater_core::batch::{BatchBuilder, Codec, RecordBatch};
 use proptest::prelude::*;
 
@@ -62,5 +62,33 @@ fn compressed_batch_is_sound_and_reads_as_before() {
         assert_eq!((parsed.header().codec(), parsed.header().count), (codec, 100));
         let back = readable(&batch, codec, true, 1 << 20).expect("readable");
         assert_eq!(back, plain, "{codec:?}");
+    }
+}
+
+/// An LZ4 frame with a compressed and an uncompressed block. Only its lengths are valid.
+fn lz4_frame(flags: u8) -> Vec<u8> {
+    let field = |flag: u8, size: usize| vec![0xff; if flags & flag == 0 { 0 } else { size }];
+    let block = |length: u32| [&length.to_le_bytes()[..], b"abc", &field(0x10, 4)].concat();
+    let descriptor = [&[0x04, 0x22, 0x4d, 0x18, flags, 0x40][..], &field(0x08, 8), &[0xff]].concat();
+    [descriptor, block(3), block(1 << 31 | 3), vec![0; 4], field(0x04, 4)].concat()
+}
+
+#[test]
+fn only_a_whole_lz4_frame_has_kafkas_framing() {
+    let optional_fields = (0..8).map(|fields| lz4_frame(0x60 | fields << 2));
+    for frame in optional_fields.chain([compress(Codec::Lz4, &[7; 150_000]).expect("compresses").to_vec()]) {
+        check_framing(Codec::Lz4, &frame).expect("a whole frame");
+        for length in 0..frame.len() {
+            assert!(check_framing(Codec::Lz4, &frame[..length]).is_err(), "{length} bytes of {frame:x?}");
+        }
+    }
+}
+
+#[test]
+fn linked_lz4_blocks_and_the_legacy_format_are_refused() {
+    let legacy = b"\x02\x21\x4c\x18\x02\0\0\0\x10x".to_vec();
+    for (frame, cause) in [(lz4_frame(0x40), "linked blocks"), (legacy, "magic number")] {
+        let error = check_framing(Codec::Lz4, &frame).expect_err(cause).to_string();
+        assert!(error.contains(cause), "{error}");
     }
 }
