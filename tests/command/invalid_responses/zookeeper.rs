@@ -108,8 +108,14 @@ fn list_that_claims_two_billion_elements_is_a_violation() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_server_that_answers_only_pings_gets_no_verdict() {
-    let printed = play(3, |op, response| (op == PING).then_some(response));
+    let printed = play(3, |op, response| matches!(op, CONNECT | PING).then_some(response));
     contains(&printed, &["cannot be created: no response within 30 s"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_server_that_opens_no_session_gets_no_verdict() {
+    contains(&play(3, |_, _| None), &["cannot be created: no server opened a session in time"]);
 }
 
 /// The history of a workload that fails.

@@ -104,6 +104,7 @@ impl Ensemble {
                 self.shared.edition = edition;
                 return Ok(());
             }
+            Ok(Err(Cause::Timeout)) => "no server opened a session in time".to_owned(),
             Ok(Err(cause)) => cause.to_string(),
             Err(_) => format!("no response within {} s", PLANTING.as_secs()),
         };
