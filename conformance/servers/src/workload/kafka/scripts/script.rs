@@ -132,7 +132,7 @@ impl Script {
     /// This request is sent if the script ends early.
     pub(super) fn undo_with<R: Request>(&self, request: R) {
         let undo: Undo =
-            Box::new(|s| Box::pin(async { s.whole("a script that has ended", request).await.map(drop) }));
+            Box::new(|s| Box::pin(async { s.ok("a script that has ended", request).await.map(drop) }));
         lock(&self.undos).push(undo);
     }
 
@@ -143,8 +143,13 @@ impl Script {
         let undos = std::mem::take(&mut *lock(&self.undos));
         let mut s = Self { attempt: self.attempt.for_cleanup(), ..self.fork() };
         for undo in undos.into_iter().rev() {
-            // If the change stays, the scripts that it breaks say so.
-            drop(undo(&mut s).await);
+            if let Err(End::Wrong { step, found }) = undo(&mut s).await {
+                let line = format!(
+                    "warning: {} may have left a change that fails other scripts. {step}: {found}",
+                    s.name
+                );
+                s.client.shared.context.statuses.note(line);
+            }
         }
         for name in topics {
             (s.name, s.version) = (name, Some(DELETE_BY_NAME));
