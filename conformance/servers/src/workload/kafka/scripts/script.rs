@@ -9,6 +9,7 @@ use highwater_conformance_history::operation::Node;
 use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 use tokio::time::Instant;
 
+use super::TRANSACTIONS;
 use super::requests::{Request, To};
 use crate::workload::kafka::client::{Client, Failure};
 use crate::workload::kafka::commits::{TRANSACTION_KEY, coordinator, find_coordinator};
@@ -258,7 +259,7 @@ impl Script {
         let (step, wait) = (format!("{:?} for {step}", R::API_KEY), Duration::from_millis(LONG_MS as u64));
         self.attempt.note_wait(format!("{step}: no response"))?;
         self.may_have_repeated = false;
-        let (began, mut resends) = (Instant::now(), 0..VERIFICATION_RESENDS);
+        let (began, mut resends) = (Instant::now(), 0);
         let is_final =
             |code| !is_temporary(code) || is_deleted(R::API_KEY, code) && began.elapsed() > METADATA_LAG;
         loop {
@@ -280,10 +281,15 @@ impl Script {
             let failure = match response.map(part) {
                 Ok(None) => return Err(no_entry(&step)),
                 Ok(Some((code, _)))
-                    if is_other_refusal(R::API_KEY, code, expected) && resends.next().is_some() =>
+                    if is_other_refusal(R::API_KEY, code, expected) && resends < VERIFICATION_RESENDS =>
                 {
+                    resends += 1;
                     sleep_ms(20).await;
                     continue;
+                }
+                Ok(Some((code, part))) if code == expected && resends > 0 => {
+                    self.client.shared.context.statuses.warn(TRANSACTIONS.0, EITHER_REFUSAL.to_owned());
+                    return Ok((code, part));
                 }
                 Ok(Some((code, part))) if code == expected || is_final(code) => return Ok((code, part)),
                 Ok(Some((code, _))) => Failure::Code(code),
@@ -348,6 +354,9 @@ fn is_deleted(api: ApiKey, code: ErrorCode) -> bool {
 
 /// How often a write is sent again for [`is_other_refusal`]. A broker that always gives the other error still fails.
 const VERIFICATION_RESENDS: u32 = 8;
+
+const EITHER_REFUSAL: &str =
+    "the same write outside a transaction got both INVALID_TXN_STATE and TRANSACTION_ABORTABLE";
 
 /// Kafka 4.3.1 chooses between these two errors by the version of the first of the writes that it verifies together.
 fn is_other_refusal(api: ApiKey, code: ErrorCode, expected: ErrorCode) -> bool {
