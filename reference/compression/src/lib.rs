@@ -202,6 +202,7 @@ pub fn decompress(codec: Codec, bytes: &[u8], limit: usize) -> Result<Cow<'_, [u
 ///
 /// # Errors
 /// If that client cannot read it.
+#[doc(hidden)]
 pub fn check_framing(codec: Codec, bytes: &[u8]) -> Result<(), CodecError> {
     match codec {
         Codec::Lz4 => lz4::check_frame(bytes)
