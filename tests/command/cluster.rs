@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 
 use highwater_client::producer::Record;
 use highwater_client::{Admin, Cluster, ClusterConfig, Producer, ProducerConfig};
+use highwater_conformance_servers::Reached;
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::{Builder, Setup};
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -223,6 +226,25 @@ fn killed_leader_is_replaced_and_comes_back_with_what_was_written() {
     let output = cluster.errors();
     assert!(output.contains(&format!("node {}: killed", before.leader)), "{output}");
     assert!(output.contains("orders-0: ISR shrank to"), "{output}");
+}
+
+#[test]
+fn suite_finds_a_broker_that_the_first_address_does_not_list_yet() {
+    let directory = scratch();
+    let cluster = Running::start(directory.path(), &["--nodes", "3"], 3);
+    let [first, third] =
+        [1, 3].map(|id| cluster.node(id)["address"].as_str().expect("an address").to_owned());
+    let finds = |addresses: &str, brokers: u8| {
+        let setup = Setup { cluster: (1..=brokers).map(Member).collect(), ..Setup::default() };
+        Reached::new(addresses).and_then(|mut reached| reached.build(&setup)).ok().map(drop)
+    };
+    until("node 1 lists all brokers", || finds(&first, 3));
+    cluster.order(&["stop", "3"]);
+    until("node 1 lists two brokers", || finds(&first, 2));
+    cluster.order(&["isolate", "1"]);
+    cluster.order(&["start", "3"]);
+    until("the third broker is found", || finds(&format!("{first},{third}"), 3));
+    assert!(finds(&first, 2).is_some(), "node 1 is still behind");
 }
 
 #[test]

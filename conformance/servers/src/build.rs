@@ -8,6 +8,7 @@ use highwater_conformance_suite::scenario::{Member, ScenarioKind};
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
 use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
+use highwater_wire::Str;
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::describe_quorum::response::Node;
 
@@ -242,6 +243,7 @@ pub struct Reached {
 
 impl Reached {
     /// Discovers the brokers from the first of these comma-separated `HOST:PORT` addresses that responds.
+    /// Its metadata may be behind, so the addresses that it does not list are asked too.
     ///
     /// # Errors
     /// If none responds. The message gives the addresses and causes.
@@ -257,36 +259,56 @@ impl Reached {
         let broken = |error: ClientError| Fault::Broken(error.to_string());
         let places = ClusterConfig::secured(bootstrap, &connector).map_err(broken)?.bootstrap;
         let runtime = runtime(&mut tokio::runtime::Builder::new_current_thread())?;
-        let mut causes = Vec::new();
+        let (mut known, mut causes) = (None::<BrokerView>, Vec::new());
         for place in &places {
-            match runtime.block_on(look(place, &connector)) {
-                Ok((places, has_eligible_leaders)) if !places.is_empty() => {
-                    return Ok(Self {
-                        argument: argument.to_owned(),
-                        connector,
-                        places,
-                        has_eligible_leaders,
-                    });
-                }
-                Ok(_) => causes.push(format!("{place} reports no brokers")),
-                Err(error) => causes.push(error.to_string()),
+            if known.as_ref().is_some_and(|known| known.lists(place)) {
+                continue;
+            }
+            match (runtime.block_on(look(place, &connector)), &mut known) {
+                (Ok(view), _) if view.places.is_empty() => causes.push(format!("{place} reports no brokers")),
+                (Ok(view), None) => known = Some(view),
+                (Ok(view), Some(known)) => known.add(view),
+                (Err(error), _) => causes.push(error.to_string()),
             }
         }
-        Err(Fault::Broken(causes.join("; ")))
+        let BrokerView { places, has_eligible_leaders, .. } =
+            known.ok_or_else(|| Fault::Broken(causes.join("; ")))?;
+        Ok(Self { argument: argument.to_owned(), connector, places, has_eligible_leaders })
     }
 }
 
-/// Returns the brokers that one broker lists, and whether the cluster has eligible leader replicas. A
-/// broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
+/// What a broker reports of its cluster.
+struct BrokerView {
+    cluster_id: Option<Str>,
+    places: BTreeMap<i32, Place>,
+    has_eligible_leaders: bool,
+}
+
+impl BrokerView {
+    fn lists(&self, address: &str) -> bool {
+        self.places.values().any(|place| place.broker_address() == address)
+    }
+
+    /// Adds the brokers that only the other lists, if it is of the same cluster.
+    fn add(&mut self, other: Self) {
+        if other.cluster_id == self.cluster_id {
+            for (id, place) in other.places {
+                self.places.entry(id).or_insert(place);
+            }
+        }
+    }
+}
+
+/// A broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
 /// host.
-async fn look(place: &str, connector: &Connector) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
+async fn look(place: &str, connector: &Connector) -> Result<BrokerView, ClientError> {
     let connection = Connection::open_secured(place, &connection_config(RESPONSE_TIMEOUT), connector).await?;
     let request =
         MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
-    let brokers = connection.ask(&request).await?.brokers.into_iter();
+    let metadata = connection.ask(&request).await?;
     // A secured cluster's controllers are not for clients.
     let controllers = if connector.is_plaintext() { controllers(&connection).await? } else { Vec::new() };
-    let brokers = brokers.map(|broker| {
+    let brokers = metadata.brokers.into_iter().map(|broker| {
         let port = u16::try_from(broker.port).unwrap_or(0);
         let listeners = controllers.iter().filter(|node| node.node_id == broker.node_id);
         let mut listeners = listeners.flat_map(|node| &node.listeners);
@@ -295,7 +317,7 @@ async fn look(place: &str, connector: &Connector) -> Result<(BTreeMap<i32, Place
         (broker.node_id, Place { host: broker.host.to_string(), broker: port, controller, election: None })
     });
     let has_eligible_leaders = Features::of(&connection).await?.eligible_leaders == Some(true);
-    Ok((brokers.collect(), has_eligible_leaders))
+    Ok(BrokerView { cluster_id: metadata.cluster_id, places: brokers.collect(), has_eligible_leaders })
 }
 
 /// The quorum's voters and their listeners. Empty if the cluster does not report them.
