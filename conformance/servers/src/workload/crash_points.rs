@@ -108,7 +108,7 @@ fn hold<W: Workload>(
 }
 
 /// The file's name without offsets, zxids and ids. Of the directories, only that of Kafka's metadata log differs in what it has.
-fn pattern_of(path: &Path) -> String {
+pub(super) fn pattern_of(path: &Path) -> String {
     let varies =
         |part: &str| part.bytes().any(|it| it.is_ascii_digit()) || u64::from_str_radix(part, 16).is_ok();
     let name = path.file_name().unwrap_or_default().to_string_lossy();

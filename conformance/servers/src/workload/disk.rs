@@ -182,6 +182,16 @@ impl<P: Protocol> Disk<P> {
     pub(super) fn fail(
         &self,
         error: DiskError,
+        chosen: impl FnMut(&Path) -> bool + Send + 'static,
+    ) -> Option<RecordedStall> {
+        self.fail_for(STALL_MAX, error, chosen)
+    }
+
+    /// Like [`Self::fail`], with another time after which the errors end by themselves.
+    pub(super) fn fail_for(
+        &self,
+        time: Duration,
+        error: DiskError,
         mut chosen: impl FnMut(&Path) -> bool + Send + 'static,
     ) -> Option<RecordedStall> {
         let (directory, first) = (self.real_directory(), Arc::new(OnceLock::new()));
@@ -194,9 +204,13 @@ impl<P: Protocol> Disk<P> {
             allowed_exits.nodes().insert(node);
             true
         };
-        let stall = Stall::failing(&self.processes, STALL_MAX, Box::new(fails), error);
+        let stall = Stall::failing(&self.processes, time, Box::new(fails), error);
         let stall = stall.map_err(|error| self.leave_out("disk errors", &error)).ok()?;
-        let calls = if error == DiskError::Full { "writes to a full disk" } else { "flushes that failed" };
+        let calls = match error {
+            DiskError::Full => "writes to a full disk",
+            DiskError::FailedRead => "reads that failed",
+            _ => "flushes that failed",
+        };
         Some(self.record(Action::DiskError, stall, move |count| match first.get() {
             Some(path) => format!("{calls}: {count}, beginning with {}", path.display()),
             None => format!("{calls}: 0"),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
-use highwater_supervisor::DiskError;
+use highwater_supervisor::{DiskError, Stall};
 
 use super::disk::{NOTHING_FAILED, is_log};
 use super::schedule::FAILOVER;
@@ -49,8 +49,12 @@ pub(super) async fn play<W: Workload>(
         return nemesis.kill(&[node]).map(|()| completed);
     }
     nemesis.kill(&[node])?;
+    end(&mut errors, node).map(|()| completed)
+}
+
+pub(super) fn end(errors: &mut Stall, node: Node) -> Result<(), Stop> {
     let unpaused = |error| format!("cannot pause n{node}, whose disk errors ended early: {error}");
-    errors.end().map(|()| completed).map_err(|error| Stop::Inconclusive(unpaused(error)))
+    errors.end().map_err(|error| Stop::Inconclusive(unpaused(error)))
 }
 
 /// Chooses the first log that is used, or the first other file. If the errors `spread` to all files from then on, one that stops

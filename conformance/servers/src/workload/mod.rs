@@ -24,6 +24,7 @@ mod left_out;
 mod message_rules;
 mod nemesis;
 mod own_rule;
+mod read_errors;
 mod recorder;
 mod resets;
 mod round;

@@ -14,7 +14,7 @@ use super::round::Round;
 use super::sequences::{Draws, SEQUENCES, Sequence, Turns};
 use super::{
     Completed, Context, DROPS_CLIENTS, DROPS_FOLLOWER, FAILS_OVER, Nemesis, Reason, Requirement, Statuses,
-    Stop, Workload, crash_points, disk_errors, early_end, resets, slow_disk,
+    Stop, Workload, crash_points, disk_errors, early_end, read_errors, resets, slow_disk,
 };
 
 /// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
@@ -131,7 +131,7 @@ fn possible<W: Workload>(
             Sequence::StalledDisk | Sequence::SlowDisk | Sequence::CrashPoints => {
                 nemesis.disk(nemesis.all()[0]).err()
             }
-            Sequence::DiskErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
+            Sequence::DiskErrors | Sequence::ReadErrors => nemesis.failing_disk(nemesis.all()[0]).err(),
             _ => None,
         };
         if let Some(why) = lack {
@@ -631,6 +631,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.await_health().await?;
                 let node = self.any(&[leader, follower]);
                 completed = disk_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
+                self.recover().await?;
+            }
+            Sequence::ReadErrors => {
+                self.await_health().await?;
+                let node = self.any(&[leader, follower]);
+                completed = read_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
                 self.recover().await?;
             }
             Sequence::NeededController => completed = self.need_deposed_controller().await?,

@@ -46,6 +46,8 @@ pub(super) enum Sequence {
     SlowDisk,
     /// Writes or flushes of one node fail.
     DiskErrors,
+    /// Reads of one node fail, while it serves and while it recovers.
+    ReadErrors,
     /// A node is killed between two calls on its files, several times.
     CrashPoints,
     /// Random links are cut.
@@ -82,6 +84,7 @@ pub(super) const SEQUENCES: &[(Sequence, &str, usize, &[Capability], usize)] = &
     (Sequence::StalledDisk, "stalled-disk", 1, &[Processes], 3),
     (Sequence::SlowDisk, "slow-disk", 1, &[Processes], 3),
     (Sequence::DiskErrors, "disk-errors", 1, &[Processes], 3),
+    (Sequence::ReadErrors, "read-errors", 1, &[Processes], 2),
     (Sequence::CrashPoints, "crash-points", 1, &[Processes], 4),
     (Sequence::Partition, "partition", 2, &[Links], 2),
     (Sequence::Minority, "minority", 4, &[Links], 1),

@@ -40,6 +40,7 @@ struct Shared {
     violated: Vec<Violated>,
     played_peers: Transcript,
     panic: Option<String>,
+    has_read_errors: bool,
 }
 
 /// Clones share it.
@@ -99,6 +100,15 @@ impl Statuses {
         if let Some(status) = lock(&self.0).clients.get_mut(client) {
             status.error = Some(error);
         }
+    }
+
+    /// While a node's reads fail, a broker may have no better error for a client than `UNKNOWN_SERVER_ERROR`.
+    pub(super) fn set_read_errors(&self, are_on: bool) {
+        lock(&self.0).has_read_errors = are_on;
+    }
+
+    pub(super) fn has_read_errors(&self) -> bool {
+        lock(&self.0).has_read_errors
     }
 
     /// Notes something that the workload does without, such as `groups: the broker has no JoinGroup`.

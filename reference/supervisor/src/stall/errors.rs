@@ -1,4 +1,4 @@
-//! Makes the kernel skip a write or a flush, and return an error. This sets the registers of x86-64.
+//! Makes the kernel skip a read, a write or a flush, and return an error. This sets the registers of x86-64.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,6 +19,17 @@ const FIRST_CALL: Duration = Duration::from_millis(80);
 
 const FLUSHES: &[i64] = &[libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs];
 
+const READS: &[i64] = &[
+    libc::SYS_read,
+    libc::SYS_pread64,
+    libc::SYS_readv,
+    libc::SYS_preadv,
+    libc::SYS_preadv2,
+    libc::SYS_sendfile,
+    libc::SYS_splice,
+    libc::SYS_copy_file_range,
+];
+
 /// With this number the kernel runs no call, and leaves the result as it is.
 const NO_CALL: u64 = u64::MAX;
 
@@ -38,15 +49,19 @@ impl Errors {
         let (calls, code) = match error {
             DiskError::Full => ([WRITES, &[libc::SYS_fallocate]].concat(), libc::ENOSPC),
             DiskError::FailedFlush => (FLUSHES.to_vec(), libc::EIO),
+            DiskError::FailedRead => (READS.to_vec(), libc::EIO),
         };
         Self { chosen, calls, code, is_first: true, delayed: None, shortened: None }
     }
 
     fn enters_chosen_call(&mut self, thread: Pid, registers: &Registers) -> bool {
+        let call = registers.orig_rax.cast_signed();
+        // Only this call names its destination first.
+        let file = if call == libc::SYS_sendfile { registers.rsi } else { registers.rdi };
         is_entering(registers)
-            && self.calls.contains(&registers.orig_rax.cast_signed())
-            && registers.rdi > libc::STDERR_FILENO as u64
-            && path_of(thread, registers.rdi).is_some_and(|path| (self.chosen)(&path))
+            && self.calls.contains(&call)
+            && file > libc::STDERR_FILENO as u64
+            && path_of(thread, file).is_some_and(|path| (self.chosen)(&path))
     }
 }
 
@@ -107,9 +122,10 @@ mod tests {
     use crate::process::tests::until;
     use crate::{Process, Stall};
 
-    /// It appends 1,000 bytes to both files and flushes them, once for each of two signs.
+    /// It appends 1,000 bytes to both files, flushes and reads them, once for each of two signs.
     const WRITER: &str = "touch ready; for sign in 1 2; do until [ -e go$sign ]; do sleep 0.01; done
-        head -c 1000 /dev/zero | tee -a log other > /dev/null; sync log other; touch done$sign; done 2> errors";
+        head -c 1000 /dev/zero | tee -a log other > /dev/null; sync log other; cksum log other > /dev/null
+        touch done$sign; done 2> errors";
 
     /// The sizes of both files and the writer's errors, after a turn in which `log` fails and one in which it does not.
     fn after(error: DiskError) -> ([usize; 2], String) {
@@ -138,6 +154,12 @@ mod tests {
         let (sizes, errors) = after(DiskError::Full);
         assert_eq!((sizes, errors.lines().count()), ([1512, 2000], 1), "{errors}");
         assert!(errors.contains("No space left on device"), "{errors}");
+    }
+
+    #[test]
+    fn failed_read_leaves_the_writes_and_other_files_alone() {
+        let (sizes, errors) = after(DiskError::FailedRead);
+        assert_eq!((sizes, errors.as_str()), ([2000, 2000], "cksum: log: Input/output error\n"));
     }
 
     #[test]

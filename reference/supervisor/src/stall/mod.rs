@@ -40,6 +40,8 @@ pub enum DiskError {
     Full,
     /// Flushes are not carried out, and get `EIO`.
     FailedFlush,
+    /// Reads get `EIO`, also those that the kernel passes on to another file or a socket.
+    FailedRead,
 }
 
 /// What a call has done to a file or a directory.

@@ -103,6 +103,21 @@ fn folders_with(files: &dyn Files, is_wanted: fn(&str) -> bool) -> Vec<(String, 
     found
 }
 
+/// The paths of all files.
+pub(super) fn paths(files: &dyn Files) -> Vec<String> {
+    let (mut found, mut waiting) = (Vec::new(), vec![(String::new(), DEPTH + 1)]);
+    while let Some((path, depth)) = waiting.pop() {
+        match files.names(&path) {
+            Some(names) if depth > 0 => {
+                waiting.extend(names.iter().map(|name| (join(&path, name), depth - 1)))
+            }
+            Some(_) => {}
+            None => found.push(path),
+        }
+    }
+    found
+}
+
 /// The folder of a controller's snapshots, if they have Kafka's names.
 pub(super) fn metadata_folder(files: &dyn Files) -> Option<String> {
     folders_with(files, |name| snapshot::parse_name(name).is_some()).pop().map(|it| it.0)

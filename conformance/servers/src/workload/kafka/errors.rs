@@ -189,6 +189,9 @@ pub(super) fn judge_missing_group(shared: &Shared, node: Node) {
 
 fn report(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, known: Known) {
     let context = &shared.context;
+    if code == ErrorCode::UNKNOWN_SERVER_ERROR && context.statuses.has_read_errors() {
+        return;
+    }
     let second = context.recorder.now() / 1_000_000;
     let verdict = lock(&shared.unexpected).judge(api, code, known, second);
     let found = || format!("n{node} responded to {api:?} with {}", Failure::Code(code));
