@@ -191,14 +191,14 @@ fn broker_that_rewrites_a_file_in_place_is_killed_while_it_is_empty() {
 fn slow_broker_that_discards_a_log_that_it_cannot_read_fails() {
     let home = scratch("home");
     let script = "command = '''cd {{data}}; sleep 0.2; for log in [!_]*/*.log; do
-        [ ! -e $log ] || dd if=$log of=/dev/null status=none || rm -f ${log%/*}/0*; done
+        [ ! -e $log ] || sha1sum $log > /dev/null || rm -f ${log%/*}/0*; done
         exec {{program}} broker {{dir}}/server.properties'''";
     let file = REFERENCE.replace(START, script).replace("power_loss", "#");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
     let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --sequence read-errors --fail-fast";
     let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    let history = fs::read_to_string(home.join("highwater-kafka-seed-0.jsonl")).expect("a history");
+    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
     contains(&history, &["reads that failed", "beginning with data/"]);
 }
 

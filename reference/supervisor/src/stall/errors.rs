@@ -17,6 +17,9 @@ const SECTOR: u64 = 512;
 /// A disk takes time to give up, and the other threads go on meanwhile.
 const FIRST_CALL: Duration = Duration::from_millis(80);
 
+/// A JVM makes a great many calls before it reads its first file. With a pause before each it would take half a minute.
+const SPIN: Duration = Duration::from_micros(300);
+
 const FLUSHES: &[i64] = &[libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs];
 
 const READS: &[i64] = &[
@@ -94,6 +97,10 @@ impl Handler for Errors {
         due.map_or(Ok(()), |(thread, _)| ptrace::syscall(thread, None))
     }
 
+    fn spin(&self) -> Duration {
+        if self.is_first && self.calls == READS { SPIN } else { Duration::ZERO }
+    }
+
     fn awaited(&self) -> Option<Pid> {
         self.shortened.map(|(thread, _)| thread)
     }
@@ -124,7 +131,7 @@ mod tests {
 
     /// It appends 1,000 bytes to both files, flushes and reads them, once for each of two signs.
     const WRITER: &str = "touch ready; for sign in 1 2; do until [ -e go$sign ]; do sleep 0.01; done
-        head -c 1000 /dev/zero | tee -a log other > /dev/null; sync log other; cksum log other > /dev/null
+        head -c 1000 /dev/zero | tee -a log other > /dev/null; sync log other; sha1sum log other > /dev/null
         touch done$sign; done 2> errors";
 
     /// The sizes of both files and the writer's errors, after a turn in which `log` fails and one in which it does not.
@@ -159,7 +166,7 @@ mod tests {
     #[test]
     fn failed_read_leaves_the_writes_and_other_files_alone() {
         let (sizes, errors) = after(DiskError::FailedRead);
-        assert_eq!((sizes, errors.as_str()), ([2000, 2000], "cksum: log: Input/output error\n"));
+        assert_eq!((sizes, errors.as_str()), ([2000, 2000], "sha1sum: log: Input/output error\n"));
     }
 
     #[test]

@@ -47,6 +47,11 @@ pub(super) trait Handler: Send + 'static {
         Ok(())
     }
 
+    /// For this long after an event, the tracer looks for the next without a pause.
+    fn spin(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// A thread whose next stop the tracer must not miss, even if its time is up.
     fn awaited(&self) -> Option<Pid> {
         None
@@ -134,14 +139,23 @@ fn trace(
 ) -> bool {
     // A thread may be killed at any moment.
     let is_fatal = |error| ![Errno::ESRCH, Errno::ECHILD].contains(&error);
+    let mut last_event = Instant::now();
     while let Some(which) = if goes_on() { Some(Id::All) } else { handler.awaited().map(Id::Pid) } {
         if handler.poll().is_err_and(is_fatal) {
             break;
         }
-        let handled = match waitid(which, OWN | Flag::WEXITED | Flag::WSTOPPED | Flag::WNOWAIT) {
+        let status = waitid(which, OWN | Flag::WEXITED | Flag::WSTOPPED | Flag::WNOWAIT);
+        if status != Ok(WaitStatus::StillAlive) {
+            last_event = Instant::now();
+        }
+        let handled = match status {
             Ok(WaitStatus::StillAlive) if handler.awaited().is_some_and(is_zombie) => break,
             Ok(WaitStatus::StillAlive) => {
-                std::thread::sleep(POLL);
+                if last_event.elapsed() < handler.spin() {
+                    std::thread::yield_now()
+                } else {
+                    std::thread::sleep(POLL)
+                }
                 Ok(())
             }
             Ok(WaitStatus::PtraceSyscall(id)) => before(id).and_then(|()| handler.stopped(id, count)),
