@@ -6,6 +6,10 @@ use std::sync::LazyLock;
 pub(crate) static CORES: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
 
+/// Whether the suite, and so each server that it starts, runs under `nice`.
+static HAS_LOW_PRIORITY: LazyLock<bool> =
+    LazyLock::new(|| rustix::process::getpriority_process(None).is_ok_and(|nice| nice > 0));
+
 /// That of the whole machine, also outside a container. There is none without Linux's `/proc`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Load {
@@ -16,6 +20,9 @@ pub(crate) struct Load {
     /// The clock ticks that the cores have worked so far, and those in which they had nothing to do.
     pub(crate) busy_ticks: u64,
     pub(crate) idle_ticks: u64,
+    /// Outside the kernel, those of threads with the usual priority, and those of threads under `nice`.
+    pub(crate) user_ticks: u64,
+    pub(crate) nice_ticks: u64,
 }
 
 impl Load {
@@ -34,6 +41,8 @@ impl Load {
             blocked: count("procs_blocked"),
             busy_ticks: user + nice + system + irq + softirq + steal,
             idle_ticks: idle + iowait,
+            user_ticks: user,
+            nice_ticks: nice,
         }
     }
 
@@ -42,6 +51,20 @@ impl Load {
         let busy = self.busy_ticks.saturating_sub(earlier.busy_ticks);
         let idle = self.idle_ticks.saturating_sub(earlier.idle_ticks);
         busy as f64 / (busy + idle).max(1) as f64
+    }
+
+    /// How many cores the suite and its servers have had to share with others since then. Under `nice` they get only what is left.
+    pub(crate) fn cores_since(self, earlier: Self) -> f64 {
+        *CORES as f64 * if *HAS_LOW_PRIORITY { self.share_left_since(earlier) } else { 1.0 }
+    }
+
+    /// The share of their time that threads with the usual priority have not taken. It is never 0.
+    fn share_left_since(self, earlier: Self) -> f64 {
+        let taken = self.user_ticks.saturating_sub(earlier.user_ticks);
+        let left = (self.nice_ticks + self.idle_ticks)
+            .saturating_sub(earlier.nice_ticks + earlier.idle_ticks)
+            .max(1);
+        left as f64 / (taken + left) as f64
     }
 }
 
@@ -53,8 +76,22 @@ mod tests {
     fn waits_for_a_disk_are_idle_time_and_the_caller_is_no_load() {
         let stat = "cpu  40 1 30 20 5 1 1 2 9 9\ncpu0 4 0 4\nctxt 70\nprocs_running 6\nprocs_blocked 1\n";
         let load = Load::parse(stat);
-        assert_eq!(load, Load { runnable: 5, blocked: 1, busy_ticks: 75, idle_ticks: 25 });
+        assert_eq!(
+            load,
+            Load { runnable: 5, blocked: 1, busy_ticks: 75, idle_ticks: 25, user_ticks: 40, nice_ticks: 1 }
+        );
         assert_eq!(load.utilisation_since(Load { busy_ticks: 70, idle_ticks: 10, ..load }), 0.25);
+    }
+
+    #[test]
+    fn low_priority_is_left_what_the_usual_one_does_not_take() {
+        let earlier = Load::parse("cpu  100 100 100 100");
+        let left = |ticks: &str| Load::parse(&format!("cpu  {ticks}")).share_left_since(earlier);
+        assert_eq!(
+            [left("190 110 150 100"), left("100 200 150 100"), left("150 100 100 150")],
+            [0.1, 1.0, 0.5]
+        );
+        assert_eq!([left("199 100 100 100"), left("100 100 100 100")], [0.01, 1.0]);
     }
 
     #[test]

@@ -48,6 +48,9 @@ pub(super) struct Deadline {
     run_delays: (Instant, Option<Vec<Duration>>),
     /// See [`starvation`].
     starvation: Option<f64>,
+    /// The machine's load when they were read, and [the cores](Load::cores_since) until then.
+    machine: Option<Load>,
+    cores: f64,
 }
 
 impl Deadline {
@@ -61,6 +64,8 @@ impl Deadline {
             sampled: now,
             run_delays: (now, None),
             starvation: None,
+            machine: None,
+            cores: *CORES as f64,
         }
     }
 
@@ -103,11 +108,15 @@ impl Deadline {
             let (then, earlier) = std::mem::replace(&mut self.run_delays, (Instant::now(), run_delays()));
             let both = earlier.zip(self.run_delays.1.as_ref());
             self.starvation = both.and_then(|(earlier, now)| starvation(&earlier, now, then.elapsed()));
+            let machine = Load::now();
+            if let Some(earlier) = self.machine.replace(machine) {
+                self.cores = machine.cores_since(earlier);
+            }
         }
         let before = Instant::now();
         sleep(POLL).await;
         // A late timer also shows a CPU quota or a suspended machine, which the load does not.
-        let slowdown = load(self.starvation).max(before.elapsed().div_duration_f64(POLL));
+        let slowdown = load(self.cores, self.starvation).max(before.elapsed().div_duration_f64(POLL));
         let passed = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         self.count(passed, slowdown);
     }
@@ -138,12 +147,12 @@ fn starvation(earlier: &[Duration], now: &[Duration], passed: Duration) -> Optio
 
 /// How many other threads per core want a core, plus how many wait for a disk. 0 without Linux's `/proc`, and in virtual time.
 /// The first counts only up to the servers' own `starvation`, so a busy machine does not excuse a server that hangs.
-fn load(starvation: Option<f64>) -> f64 {
+fn load(cores: f64, starvation: Option<f64>) -> f64 {
     if highwater_net::simulation::is_active() {
         return 0.0;
     }
     let Load { runnable, blocked, .. } = Load::now();
-    (f64::from(runnable) / *CORES as f64).min(starvation.unwrap_or(f64::MAX)) + f64::from(blocked)
+    (f64::from(runnable) / cores).min(starvation.unwrap_or(f64::MAX)) + f64::from(blocked)
 }
 
 #[cfg(test)]
