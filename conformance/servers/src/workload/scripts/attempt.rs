@@ -11,6 +11,7 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::play::panic_message;
 use highwater_proxy::Messages;
+use highwater_wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -370,8 +371,21 @@ pub(in crate::workload) fn is_current(step: &str, time_ms: i64) -> Step {
 }
 
 pub(in crate::workload) fn wrong(step: &str, found: &dyn Debug, expected: &dyn Debug) -> End {
-    let [found, expected] = around_difference([found, expected].map(|it| format!("{it:?}")));
+    let [found, expected] = around_difference([found, expected].map(|it| name_errors(&format!("{it:?}"))));
     End::Wrong { step: step.to_owned(), found: format!("{found} instead of {expected}") }
+}
+
+/// Kafka's error codes have only their numbers in a value's `Debug` form.
+fn name_errors(text: &str) -> String {
+    const START: &str = "ErrorCode(";
+    let mut parts = text.split(START);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |named, part| {
+        match part.split_once(')').and_then(|(number, rest)| Some((ErrorCode(number.parse().ok()?), rest))) {
+            Some((code, rest)) => format!("{named}{code}{rest}"),
+            None => format!("{named}{START}{part}"),
+        }
+    })
 }
 
 /// Cuts long texts to the part where they begin to differ.
@@ -427,6 +441,15 @@ pub(in crate::workload) async fn sleep_ms(time: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn error_codes_are_named_wherever_they_stand() {
+        let found =
+            (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), [ErrorCode(-1), ErrorCode(999)], "ErrorCode(x)");
+        let End::Wrong { found, .. } = wrong("a step", &found, &ErrorCode::NONE) else { panic!("not wrong") };
+        let named = r#"(Some(TOPIC_AUTHORIZATION_FAILED (29)), [UNKNOWN_SERVER_ERROR (-1), error 999], "ErrorCode(x)")"#;
+        assert_eq!(found, format!("{named} instead of NONE (0)"));
+    }
 
     fn found(found: &str, expected: &str) -> String {
         let End::Wrong { found, .. } = wrong("", &format_args!("{found}"), &format_args!("{expected}"))
