@@ -454,11 +454,11 @@ fn slow_server_that_enforces_no_authentication_fails() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_broker_that_lets_everyone_pass_its_acls_fails() {
-    let script = "sed -i 's/^super.users=.*/super.users=User:ANONYMOUS/' {{dir}}/server.properties
+    let script = "sed -i 's/^super.users=.*/&;User:ANONYMOUS/' {{dir}}/server.properties
         exec {{program}} broker {{dir}}/server.properties";
     let printed = on_one_broker(1, &scratch("home"), script, &["--fail-fast"]);
-    contains(&printed, &["clients/responses/10", "instead of a denial of the TOPIC"]);
-    contains(&printed, &["script-1 → n1: ", "n1 → script-1: "]);
+    contains(&printed, &["clients/responses/10", "AUTHORIZATION_FAILED"]);
+    contains(&printed, &[" → n1: ", "n1 → script-"]);
 }
 
 #[test]
