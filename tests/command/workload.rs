@@ -171,13 +171,14 @@ fn slow_taken_port_excuses_only_the_exit_that_it_may_have_caused() {
     }
 }
 
+/// It does so only before its other work. Otherwise a kill at another change could find the file empty by chance.
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn broker_that_rewrites_a_file_in_place_is_killed_while_it_is_empty() {
     let home = scratch("home");
     let script =
         "command = '''cd {{data}}; [ ! -e state ] || [ -s state ] || { echo my state is empty; exit 7; }
-        while echo sound > state; do sleep 0.05; done & exec {{program}} broker {{dir}}/server.properties'''";
+        sleep 0.3; echo sound > state; exec {{program}} broker {{dir}}/server.properties'''";
     let file = REFERENCE.replace(START, script).replace("power_loss", "#");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
     let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --sequence crash-points --fail-fast";
