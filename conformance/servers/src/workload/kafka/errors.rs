@@ -101,7 +101,7 @@ enum Verdict {
 }
 
 /// What is known of a request and of its broker.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Known {
     /// Whether the request surely was.
     is_valid: bool,
@@ -109,6 +109,8 @@ struct Known {
     is_current: bool,
     /// Whether the request's group surely exists.
     has_group: bool,
+    /// Whether the sequence `read-errors` is being played.
+    has_read_errors: bool,
 }
 
 impl Known {
@@ -117,6 +119,7 @@ impl Known {
             is_valid,
             is_current: shared.support().is_current && !shared.context.is_shared,
             has_group: false,
+            has_read_errors: shared.context.statuses.has_read_errors(),
         }
     }
 }
@@ -147,6 +150,9 @@ impl Unexpected {
             || CAUSED.contains(&code)
             || code == ErrorCode::GROUP_ID_NOT_FOUND && !known.has_group;
         let is_unknown = code == ErrorCode::UNKNOWN_SERVER_ERROR;
+        if is_unknown && known.has_read_errors {
+            return Verdict::Fine;
+        }
         // Kafka reads without a lock, so it may find a log corrupt while that is truncated.
         let is_corrupt = api == ApiKey::Fetch && code == ErrorCode::CORRUPT_MESSAGE;
         let is_fatal = !is_explained || is_corrupt;
@@ -189,9 +195,6 @@ pub(super) fn judge_missing_group(shared: &Shared, node: Node) {
 
 fn report(shared: &Shared, node: Node, api: ApiKey, code: ErrorCode, known: Known) {
     let context = &shared.context;
-    if code == ErrorCode::UNKNOWN_SERVER_ERROR && context.statuses.has_read_errors() {
-        return;
-    }
     let second = context.recorder.now() / 1_000_000;
     let verdict = lock(&shared.unexpected).judge(api, code, known, second);
     let found = || format!("n{node} responded to {api:?} with {}", Failure::Code(code));
@@ -257,7 +260,7 @@ mod tests {
     fn verdicts<const N: usize>(api: ApiKey, code: ErrorCode, is_valid: bool, at: [u64; N]) -> [Verdict; N] {
         let mut unexpected = Unexpected::default();
         at.map(|second| {
-            unexpected.judge(api, code, Known { is_valid, is_current: true, has_group: false }, second)
+            unexpected.judge(api, code, Known { is_valid, is_current: true, ..Known::default() }, second)
         })
     }
 
@@ -271,7 +274,7 @@ mod tests {
 
     #[test]
     fn error_at_which_a_consumer_throws_counts_on_any_broker() {
-        let known = Known { is_valid: false, is_current: false, has_group: false };
+        let known = Known::default();
         let on_old_broker = |api, code| Unexpected::default().judge(api, code, known, 1);
         for (code, fatal, retried) in [
             (ErrorCode::LEADER_NOT_AVAILABLE, ApiKey::Fetch, ApiKey::Produce),
@@ -308,10 +311,18 @@ mod tests {
     }
 
     #[test]
+    fn read_errors_excuse_only_an_unknown_error() {
+        let known = Known { is_valid: true, is_current: true, has_read_errors: true, ..Known::default() };
+        let verdict = |code| Unexpected::default().judge(ApiKey::Produce, code, known, 1);
+        assert_eq!(verdict(ErrorCode::UNKNOWN_SERVER_ERROR), Fine);
+        assert_eq!(verdict(ErrorCode::NOT_COORDINATOR), Untranslated);
+    }
+
+    #[test]
     fn unsupported_version_counts_only_for_an_api_that_was_served() {
         let (mut unexpected, api) = (Unexpected::default(), ApiKey::ConsumerGroupHeartbeat);
         let (code, valid) =
-            (ErrorCode::UNSUPPORTED_VERSION, Known { is_valid: true, is_current: true, has_group: false });
+            (ErrorCode::UNSUPPORTED_VERSION, Known { is_valid: true, is_current: true, ..Known::default() });
         assert_eq!(unexpected.judge(api, code, valid, 1), Fine);
         unexpected.served.insert(api);
         assert_eq!(unexpected.judge(api, code, Known { is_valid: false, ..valid }, 2), Fine);
@@ -321,7 +332,7 @@ mod tests {
     #[test]
     fn missing_group_is_fatal_only_for_its_members() {
         let verdict = |has_group| {
-            let known = Known { is_valid: true, is_current: true, has_group };
+            let known = Known { is_valid: true, is_current: true, has_group, ..Known::default() };
             Unexpected::default().judge(
                 ApiKey::ConsumerGroupHeartbeat,
                 ErrorCode::GROUP_ID_NOT_FOUND,
