@@ -24,7 +24,7 @@ const KILLS: Duration = Duration::from_secs(4);
 /// How long a rare change is waited for, at full speed. Towards its end any will do.
 const UNTIL_CHANGE: Duration = Duration::from_millis(1200);
 
-/// A node whose thread is held may not respond.
+/// A node may not respond while a thread is held, or while it recovers.
 const HEALTH: Duration = Duration::from_millis(300);
 
 /// Why a sequence has killed no node at a change.
@@ -184,6 +184,11 @@ pub(super) async fn unless_held<T>(stall: &Stall, step: impl Future<Output = T>)
     }
 }
 
+/// Does not wait for a node that is slow to respond.
+pub(super) async fn is_healthy(workload: &impl Workload) -> bool {
+    timeout(HEALTH, workload.health()).await == Ok(Ok(()))
+}
+
 /// Also ends any cut, so that the node may have to truncate or to take a snapshot. May leave the node down.
 pub(super) async fn play<W: Workload>(
     workload: &W,
@@ -192,7 +197,7 @@ pub(super) async fn play<W: Workload>(
     rng: &mut Rng,
 ) -> Result<Completed, Stop> {
     let (end, mut has_restarted) = (Instant::now() + KILLS, false);
-    let is_healthy = async || timeout(HEALTH, workload.health()).await == Ok(Ok(()));
+    let is_healthy = async || is_healthy(workload).await;
     let situation = match nemesis.has_cuts() {
         _ if nemesis.all().len() == 1 => Situation::SingleNode,
         true => Situation::Returning,

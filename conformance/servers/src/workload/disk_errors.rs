@@ -15,7 +15,7 @@ use super::{Completed, Nemesis, Stop, Workload};
 const UNTIL_CALL: Duration = Duration::from_millis(1000);
 
 /// How long the errors last, and how long a node that has recovered may write behind what it has missed.
-const ERRORS: Duration = Duration::from_millis(300);
+pub(super) const ERRORS: Duration = Duration::from_millis(300);
 const AFTERWARDS: Duration = Duration::from_millis(700);
 
 /// Leaves the node down.

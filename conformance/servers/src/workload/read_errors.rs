@@ -1,5 +1,5 @@
 //! A node's reads fail while it serves, and then while it recovers. It may exit or refuse. If it takes the error for the end of a file,
-//! or for a file that is missing, the history shows what it has lost.
+//! the history shows what it has lost.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,11 +9,10 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 use highwater_conformance_history::operation::Node;
 use highwater_supervisor::DiskError;
-use tokio::time::timeout;
 
-use super::crash_points::pattern_of;
+use super::crash_points::{is_healthy, pattern_of};
 use super::disk::{Disk, is_log};
-use super::disk_errors::end;
+use super::disk_errors::{ERRORS, end};
 use super::recorder::lock;
 use super::schedule::FAILOVER;
 use super::{Completed, Nemesis, Stop, Workload, files};
@@ -24,17 +23,17 @@ const STARTS: Duration = Duration::from_secs(4);
 /// How long a read of a node that serves is waited for. A ZooKeeper server has all its data in memory.
 const UNTIL_READ: Duration = Duration::from_millis(300);
 
-/// How long the errors last if they may end, and how long a node that has come through them serves.
-const ERRORS: Duration = Duration::from_millis(300);
+/// How long a node that has come through the errors serves.
 const AFTERWARDS: Duration = Duration::from_millis(500);
-
-/// A node that is recovering may not respond.
-const HEALTH: Duration = Duration::from_millis(300);
 
 /// A file of this size is mostly read with one call.
 const ONE_READ: u64 = 4096;
 
 const NOTHING_FAILED: &str = "no read of a file under {{dir}} could be made to fail";
+
+/// The part of the sequence that a slow start can leave out, and why it does.
+const IN_RECOVERY: &str = "read-errors during recovery";
+const NO_READ_AT_START: &str = "no node that was starting read a file under {{dir}} in time";
 
 /// Chooses the reads that fail: from the first on, all those of files with one [pattern](pattern_of). If older snapshots stayed
 /// readable, ZooKeeper would start from one that its log may not reach.
@@ -76,7 +75,7 @@ fn sizes(directory: &Path) -> Vec<(PathBuf, u64)> {
     paths.into_iter().filter_map(with_size).collect()
 }
 
-/// One for each pattern of these files, the first one last. A JVM has time for one or two, so logs mostly come first.
+/// One for each pattern of these files, the first one last. A JVM has time for only a few, so logs mostly come first.
 fn draw_reads(files: &[(PathBuf, u64)], rng: &mut Rng) -> Vec<Reads> {
     let mut largest = BTreeMap::new();
     for (path, size) in files {
@@ -114,9 +113,11 @@ pub(super) async fn play<W: Workload>(
     while fail_and_kill(workload, nemesis, &disk, &reads).await? {
         let last = std::mem::take(&mut *lock(&reads));
         has_failed |= last.has_failed;
-        // It has recovered, and so has read all that it needs for that.
-        if deadline.is_some() && !last.has_failed {
-            planned.retain(|reads| last.has_met(reads));
+        match (deadline.is_some(), last.has_failed) {
+            (false, _) => statuses.record_sequence(IN_RECOVERY, Some(NO_READ_AT_START.into())),
+            (true, true) => statuses.record_sequence(IN_RECOVERY, None),
+            // It has recovered, and so has read all that it needs for that.
+            (true, false) => planned.retain(|reads| last.has_met(reads)),
         }
         let has_time =
             Instant::now() < *deadline.get_or_insert(Instant::now() + STARTS * disk.context.slowdown);
@@ -139,7 +140,7 @@ async fn fail_and_kill<W: Workload>(
     reads: &Arc<Mutex<Reads>>,
 ) -> Result<bool, Stop> {
     let (node, serves, chosen) = (disk.node, lock(reads).pattern.is_none(), Arc::clone(reads));
-    let is_healthy = async || timeout(HEALTH, workload.health()).await == Ok(Ok(()));
+    let is_healthy = async || is_healthy(workload).await;
     // A JVM that is traced takes long to get to its first file.
     let start = FAILOVER * disk.context.slowdown;
     let errors =

@@ -367,10 +367,15 @@ impl<W: Workload> Schedule<'_, '_, W> {
         Ok(Err("the cluster did not stay healthy".into()))
     }
 
-    /// Draws one of two nodes of a healthy cluster. Half of the time it is cut off, and has missed an election or some writes.
-    async fn draw_maybe_isolated(&mut self, role: &str, leader: Node, follower: Node) -> Result<Node, Stop> {
+    /// Draws one of two nodes, once the cluster is healthy.
+    async fn draw_healthy(&mut self, leader: Node, follower: Node) -> Result<Node, Stop> {
         self.await_health().await?;
-        let node = self.any(&[leader, follower]);
+        Ok(self.any(&[leader, follower]))
+    }
+
+    /// Likewise. Half of the time the node is cut off, and has missed an election or some writes.
+    async fn draw_maybe_isolated(&mut self, role: &str, leader: Node, follower: Node) -> Result<Node, Stop> {
+        let node = self.draw_healthy(leader, follower).await?;
         if self.nemesis.all().len() > 1 && self.nemesis.can(Links) && self.rng.bool() {
             self.nemesis.isolate(&[node])?;
             self.await_failover(if node == leader { role } else { "" }, node).await?;
@@ -628,14 +633,12 @@ impl<W: Workload> Schedule<'_, '_, W> {
                 self.recover().await?;
             }
             Sequence::DiskErrors => {
-                self.await_health().await?;
-                let node = self.any(&[leader, follower]);
+                let node = self.draw_healthy(leader, follower).await?;
                 completed = disk_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
                 self.recover().await?;
             }
             Sequence::ReadErrors => {
-                self.await_health().await?;
-                let node = self.any(&[leader, follower]);
+                let node = self.draw_healthy(leader, follower).await?;
                 completed = read_errors::play(self.workload, self.nemesis, node, &mut self.rng).await?;
                 self.recover().await?;
             }
