@@ -186,21 +186,35 @@ fn broker_that_rewrites_a_file_in_place_is_killed_while_it_is_empty() {
     contains(&text(&output), &["created or emptied data/state", "my state is empty", "clients/recovery/2"]);
 }
 
-#[test]
+/// A broker discards a log at its start, unless `check` succeeds on `$log`. Returns the history.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[ignore = "slow: .ci/slow-tests"]
-fn slow_broker_that_discards_a_log_that_it_cannot_read_fails() {
+fn history_of_discarding_broker(check: &str) -> String {
     let home = scratch("home");
     let script = "command = '''cd {{data}}; sleep 0.2; for log in [!_]*/*.log; do
-        [ ! -e $log ] || sha1sum $log > /dev/null || rm -f ${log%/*}/0*; done
+        [ ! -e $log ] || CHECK || rm -f ${log%/*}/0*; done
         exec {{program}} broker {{dir}}/server.properties'''";
-    let file = REFERENCE.replace(START, script).replace("power_loss", "#");
+    let file = REFERENCE.replace(START, &script.replace("CHECK", check)).replace("power_loss", "#");
     fs::write(home.join("mine.toml"), file).expect("a launch file");
     let line = "conformance --target launch:mine.toml workload --nodes 1 --threads 1 --sequence read-errors --fail-fast";
     let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    let history = fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history");
+    contains(&text(&output), &["isr/safety/3"]);
+    fs::read_to_string(home.join("highwater-kafka-seed-1.jsonl")).expect("a history")
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_discards_a_log_that_it_cannot_read_fails() {
+    let history = history_of_discarding_broker("! true < $log || sha1sum $log > /dev/null");
     contains(&history, &["reads that failed", "beginning with data/"]);
+}
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_broker_that_discards_a_log_that_it_cannot_open_fails() {
+    contains(&history_of_discarding_broker("true < $log"), &["opens that failed", "beginning with data/"]);
 }
 
 #[test]

@@ -209,6 +209,7 @@ impl<P: Protocol> Disk<P> {
         let calls = match error {
             DiskError::Full => "writes to a full disk",
             DiskError::FailedRead => "reads that failed",
+            DiskError::FailedOpen => "opens that failed",
             _ => "flushes that failed",
         };
         Some(self.record(Action::DiskError, stall, move |count| match first.get() {

@@ -370,6 +370,11 @@ trait Workload: Sized {
         true
     }
 
+    /// Whether opening this file may fail. The real server may take that for a missing file.
+    fn survives_failed_open(_file: &Path) -> bool {
+        true
+    }
+
     /// Called after the last fault. The clients stop causing trouble of their own.
     fn end_faults(&self) {}
 

@@ -1,6 +1,6 @@
-//! Makes the kernel skip a read, a write or a flush, and return an error. This sets the registers of x86-64.
+//! Makes the kernel skip an open, a read, a write or a flush, and return an error. This sets the registers of x86-64.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::libc::{self, user_regs_struct as Registers};
@@ -8,7 +8,7 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::DiskError;
-use super::registers::{WRITES, is_entering};
+use super::registers::{WRITES, is_entering, opened_path};
 use super::tracer::{Handler, hold, path_of, position_and_flags};
 
 /// A disk runs out of space at the end of a sector, so a file's header is written whole or not at all.
@@ -17,10 +17,12 @@ const SECTOR: u64 = 512;
 /// A disk takes time to give up, and the other threads go on meanwhile.
 const FIRST_CALL: Duration = Duration::from_millis(80);
 
-/// A JVM makes a great many calls before it reads its first file. With a pause before each it would take half a minute.
+/// A JVM makes a great many calls before it reads its first file. Without a pause before each, it gets there a third sooner.
 const SPIN: Duration = Duration::from_micros(300);
 
 const FLUSHES: &[i64] = &[libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs];
+
+const OPENS: &[i64] = &[libc::SYS_open, libc::SYS_openat, libc::SYS_creat];
 
 const READS: &[i64] = &[
     libc::SYS_read,
@@ -53,19 +55,27 @@ impl Errors {
             DiskError::Full => ([WRITES, &[libc::SYS_fallocate]].concat(), libc::ENOSPC),
             DiskError::FailedFlush => (FLUSHES.to_vec(), libc::EIO),
             DiskError::FailedRead => (READS.to_vec(), libc::EIO),
+            DiskError::FailedOpen => (OPENS.to_vec(), libc::EMFILE),
         };
         Self { chosen, calls, code, is_first: true, delayed: None, shortened: None }
     }
 
     fn enters_chosen_call(&mut self, thread: Pid, registers: &Registers) -> bool {
-        let call = registers.orig_rax.cast_signed();
-        // Only this call names its destination first.
-        let file = if call == libc::SYS_sendfile { registers.rsi } else { registers.rdi };
         is_entering(registers)
-            && self.calls.contains(&call)
-            && file > libc::STDERR_FILENO as u64
-            && path_of(thread, file).is_some_and(|path| (self.chosen)(&path))
+            && self.calls.contains(&registers.orig_rax.cast_signed())
+            && file_of(thread, registers).is_some_and(|path| (self.chosen)(&path))
     }
+}
+
+/// `None` for a standard stream, and for a directory that is being opened.
+fn file_of(thread: Pid, registers: &Registers) -> Option<PathBuf> {
+    let descriptor = match registers.orig_rax.cast_signed() {
+        call if OPENS.contains(&call) => return opened_path(thread, registers).filter(|path| !path.is_dir()),
+        // Only this call names its destination first.
+        libc::SYS_sendfile => registers.rsi,
+        _ => registers.rdi,
+    };
+    (descriptor > libc::STDERR_FILENO as u64).then(|| path_of(thread, descriptor))?
 }
 
 impl Handler for Errors {
@@ -98,7 +108,7 @@ impl Handler for Errors {
     }
 
     fn spin(&self) -> Duration {
-        if self.is_first && self.calls == READS { SPIN } else { Duration::ZERO }
+        if self.is_first && [READS, OPENS].contains(&self.calls.as_slice()) { SPIN } else { Duration::ZERO }
     }
 
     fn awaited(&self) -> Option<Pid> {
@@ -129,10 +139,11 @@ mod tests {
     use crate::process::tests::until;
     use crate::{Process, Stall};
 
-    /// It appends 1,000 bytes to both files, flushes and reads them, once for each of two signs.
-    const WRITER: &str = "touch ready; for sign in 1 2; do until [ -e go$sign ]; do sleep 0.01; done
+    /// It appends 1,000 bytes to both files, flushes and reads them, and lists a folder, once for each of two signs.
+    const WRITER: &str =
+        "mkdir folder; touch ready; for sign in 1 2; do until [ -e go$sign ]; do sleep 0.01; done
         head -c 1000 /dev/zero | tee -a log other > /dev/null; sync log other; sha1sum log other > /dev/null
-        touch done$sign; done 2> errors";
+        ls folder; touch done$sign; done 2> errors";
 
     /// The sizes of both files and the writer's errors, after a turn in which `log` fails and one in which it does not.
     fn after(error: DiskError) -> ([usize; 2], String) {
@@ -146,7 +157,7 @@ mod tests {
             until("its turn ends", || path(&format!("done{sign}")).exists());
         };
         until("it runs", || path("ready").exists());
-        let chosen = Box::new(|path: &Path| path.ends_with("log") || path.ends_with("errors"));
+        let chosen = Box::new(|path: &Path| ["log", "errors", "folder"].iter().any(|it| path.ends_with(it)));
         let stall = Stall::failing(process.tree(), Duration::from_secs(600), chosen, error).unwrap();
         turn(1);
         assert!(stall.held() > 0);
@@ -167,6 +178,13 @@ mod tests {
     fn failed_read_leaves_the_writes_and_other_files_alone() {
         let (sizes, errors) = after(DiskError::FailedRead);
         assert_eq!((sizes, errors.as_str()), ([2000, 2000], "sha1sum: log: Input/output error\n"));
+    }
+
+    #[test]
+    fn failed_open_creates_no_file_and_spares_directories() {
+        let (sizes, errors) = after(DiskError::FailedOpen);
+        assert_eq!((sizes, errors.lines().count()), ([1000, 2000], 3), "{errors}");
+        assert!(errors.lines().all(|line| line.contains("log") && line.ends_with("Too many open files")));
     }
 
     #[test]

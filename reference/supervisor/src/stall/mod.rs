@@ -42,6 +42,8 @@ pub enum DiskError {
     FailedFlush,
     /// Reads get `EIO`, also those that the kernel passes on to another file or a socket.
     FailedRead,
+    /// Opening or creating a file gets `EMFILE`. Directories can still be opened.
+    FailedOpen,
 }
 
 /// What a call has done to a file or a directory.

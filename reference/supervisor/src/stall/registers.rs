@@ -32,6 +32,15 @@ pub(super) fn open_flags(registers: &Registers) -> Option<i32> {
     }
 }
 
+/// What the call opens, which need not exist.
+pub(super) fn opened_path(thread: Pid, registers: &Registers) -> Option<PathBuf> {
+    match registers.orig_rax.cast_signed() {
+        libc::SYS_open | libc::SYS_creat => path_at(thread, WORKING_DIRECTORY, registers.rdi),
+        libc::SYS_openat => path_at(thread, registers.rdi, registers.rsi),
+        _ => None,
+    }
+}
+
 /// Whether the call opens a file that it may create or empty.
 pub(super) fn may_create(registers: &Registers) -> bool {
     open_flags(registers).is_some_and(|flags| flags & (libc::O_CREAT | libc::O_TRUNC) != 0)

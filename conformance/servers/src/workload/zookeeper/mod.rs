@@ -321,6 +321,10 @@ impl Workload for ZooKeeper {
         )
     }
 
+    fn survives_failed_open(file: &Path) -> bool {
+        file.file_stem().is_none_or(|name| name != "acceptedEpoch" && name != "currentEpoch")
+    }
+
     fn served_without(&self, lost: Node) -> Vec<String> {
         let others = self.context.nodes().into_iter().filter(|node| *node != lost);
         others.map(|node| format!("writer{node}")).collect()
