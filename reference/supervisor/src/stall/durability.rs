@@ -13,7 +13,7 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 use rustix::process::{Resource, getrlimit};
 
-use super::registers::{WORKING_DIRECTORY, WRITES, is_entering, may_create, open_flags, path_at};
+use super::registers::{Open, WORKING_DIRECTORY, WRITES, is_entering, may_create, path_at};
 use super::tracer::{Losses, open_as, position_and_flags};
 use super::unflushed::{FileId, Rename, Unflushed, id_of};
 
@@ -121,7 +121,7 @@ impl Durability {
                 state.begin_rename(rename);
                 Some(Call::Renames)
             }
-            _ => open_flags(registers).filter(|it| it & libc::O_TRUNC != 0).map(|_| Call::Empties),
+            _ => Open::of(registers).filter(|it| it.flags & libc::O_TRUNC != 0).map(|_| Call::Empties),
         }
     }
 

@@ -8,7 +8,7 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::DiskError;
-use super::registers::{WRITES, is_entering, opened_path};
+use super::registers::{Open, WRITES, is_entering};
 use super::tracer::{Handler, hold, path_of, position_and_flags};
 
 /// A disk runs out of space at the end of a sector, so a file's header is written whole or not at all.
@@ -21,8 +21,6 @@ const FIRST_CALL: Duration = Duration::from_millis(80);
 const SPIN: Duration = Duration::from_micros(300);
 
 const FLUSHES: &[i64] = &[libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_syncfs];
-
-const OPENS: &[i64] = &[libc::SYS_open, libc::SYS_openat, libc::SYS_creat];
 
 const READS: &[i64] = &[
     libc::SYS_read,
@@ -40,8 +38,7 @@ const NO_CALL: u64 = u64::MAX;
 
 pub(super) struct Errors {
     chosen: Box<dyn FnMut(&Path) -> bool + Send>,
-    calls: Vec<i64>,
-    code: i32,
+    error: DiskError,
     is_first: bool,
     /// The thread in the first call, and when that goes on.
     delayed: Option<(Pid, Instant)>,
@@ -51,31 +48,27 @@ pub(super) struct Errors {
 
 impl Errors {
     pub(super) fn new(chosen: Box<dyn FnMut(&Path) -> bool + Send>, error: DiskError) -> Self {
-        let (calls, code) = match error {
-            DiskError::Full => ([WRITES, &[libc::SYS_fallocate]].concat(), libc::ENOSPC),
-            DiskError::FailedFlush => (FLUSHES.to_vec(), libc::EIO),
-            DiskError::FailedRead => (READS.to_vec(), libc::EIO),
-            DiskError::FailedOpen => (OPENS.to_vec(), libc::EMFILE),
-        };
-        Self { chosen, calls, code, is_first: true, delayed: None, shortened: None }
+        Self { chosen, error, is_first: true, delayed: None, shortened: None }
     }
 
     fn enters_chosen_call(&mut self, thread: Pid, registers: &Registers) -> bool {
         is_entering(registers)
-            && self.calls.contains(&registers.orig_rax.cast_signed())
-            && file_of(thread, registers).is_some_and(|path| (self.chosen)(&path))
+            && file_of(self.error, thread, registers).is_some_and(|path| (self.chosen)(&path))
     }
 }
 
-/// `None` for a standard stream, and for a directory that is being opened.
-fn file_of(thread: Pid, registers: &Registers) -> Option<PathBuf> {
-    let descriptor = match registers.orig_rax.cast_signed() {
-        call if OPENS.contains(&call) => return opened_path(thread, registers).filter(|path| !path.is_dir()),
-        // Only this call names its destination first.
-        libc::SYS_sendfile => registers.rsi,
-        _ => registers.rdi,
+/// The file of a call that can have this error. `None` for a standard stream, and for a directory that is being opened.
+fn file_of(error: DiskError, thread: Pid, registers: &Registers) -> Option<PathBuf> {
+    let call = registers.orig_rax.cast_signed();
+    let can_fail = match error {
+        DiskError::Full => WRITES.contains(&call) || call == libc::SYS_fallocate,
+        DiskError::FailedFlush => FLUSHES.contains(&call),
+        DiskError::FailedRead => READS.contains(&call),
+        DiskError::FailedOpen => return Open::of(registers)?.path(thread).filter(|path| !path.is_dir()),
     };
-    (descriptor > libc::STDERR_FILENO as u64).then(|| path_of(thread, descriptor))?
+    // Only this call names its destination first.
+    let descriptor = if call == libc::SYS_sendfile { registers.rsi } else { registers.rdi };
+    (can_fail && descriptor > libc::STDERR_FILENO as u64).then(|| path_of(thread, descriptor))?
 }
 
 impl Handler for Errors {
@@ -91,7 +84,7 @@ impl Handler for Errors {
                     self.shortened = Some((thread, registers.rdx));
                     Registers { rdx: size, ..registers }
                 }
-                _ => Registers { orig_rax: NO_CALL, rax: result(self.code), ..registers },
+                _ => Registers { orig_rax: NO_CALL, rax: result(self.error), ..registers },
             };
             ptrace::setregs(thread, changed)?;
             if is_first {
@@ -108,7 +101,10 @@ impl Handler for Errors {
     }
 
     fn spin(&self) -> Duration {
-        if self.is_first && [READS, OPENS].contains(&self.calls.as_slice()) { SPIN } else { Duration::ZERO }
+        match self.error {
+            DiskError::FailedRead | DiskError::FailedOpen if self.is_first => SPIN,
+            _ => Duration::ZERO,
+        }
     }
 
     fn awaited(&self) -> Option<Pid> {
@@ -116,7 +112,12 @@ impl Handler for Errors {
     }
 }
 
-fn result(code: i32) -> u64 {
+fn result(error: DiskError) -> u64 {
+    let code = match error {
+        DiskError::Full => libc::ENOSPC,
+        DiskError::FailedFlush | DiskError::FailedRead => libc::EIO,
+        DiskError::FailedOpen => libc::EMFILE,
+    };
     (-i64::from(code)).cast_unsigned()
 }
 

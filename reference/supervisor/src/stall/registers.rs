@@ -22,28 +22,35 @@ pub(super) fn is_entering(registers: &Registers) -> bool {
     registers.rax.cast_signed() == -i64::from(libc::ENOSYS)
 }
 
-/// `None` if the call opens no file.
-pub(super) fn open_flags(registers: &Registers) -> Option<i32> {
-    match registers.orig_rax.cast_signed() {
-        libc::SYS_open => Some(registers.rsi as i32),
-        libc::SYS_openat => Some(registers.rdx as i32),
-        libc::SYS_creat => Some(libc::O_CREAT | libc::O_TRUNC),
-        _ => None,
-    }
+/// The arguments of a call that opens a file.
+pub(super) struct Open {
+    directory: u64,
+    name: u64,
+    pub(super) flags: i32,
 }
 
-/// What the call opens, which need not exist.
-pub(super) fn opened_path(thread: Pid, registers: &Registers) -> Option<PathBuf> {
-    match registers.orig_rax.cast_signed() {
-        libc::SYS_open | libc::SYS_creat => path_at(thread, WORKING_DIRECTORY, registers.rdi),
-        libc::SYS_openat => path_at(thread, registers.rdi, registers.rsi),
-        _ => None,
+impl Open {
+    /// `None` for any other call.
+    pub(super) fn of(registers: &Registers) -> Option<Self> {
+        let &Registers { rdi: first, rsi: second, rdx: third, .. } = registers;
+        let (directory, name, flags) = match registers.orig_rax.cast_signed() {
+            libc::SYS_open => (WORKING_DIRECTORY, first, second as i32),
+            libc::SYS_openat => (first, second, third as i32),
+            libc::SYS_creat => (WORKING_DIRECTORY, first, libc::O_CREAT | libc::O_TRUNC),
+            _ => return None,
+        };
+        Some(Self { directory, name, flags })
+    }
+
+    /// The file need not exist.
+    pub(super) fn path(&self, thread: Pid) -> Option<PathBuf> {
+        path_at(thread, self.directory, self.name)
     }
 }
 
 /// Whether the call opens a file that it may create or empty.
 pub(super) fn may_create(registers: &Registers) -> bool {
-    open_flags(registers).is_some_and(|flags| flags & (libc::O_CREAT | libc::O_TRUNC) != 0)
+    Open::of(registers).is_some_and(|open| open.flags & (libc::O_CREAT | libc::O_TRUNC) != 0)
 }
 
 /// The path at an address in the thread's memory, without symbolic links in its directory.
