@@ -1,4 +1,6 @@
-//! The crash points after which ZooKeeper 3.9.5 does not start again (`specs/verdicts/workloads.md`). No server is killed at them.
+//! The crash points and failed opens after which ZooKeeper 3.9.5 does not start again (`specs/verdicts/workloads.md`). No server gets them.
+
+use std::path::Path;
 
 use highwater_supervisor::FileChange;
 
@@ -8,6 +10,11 @@ use crate::workload::files::{Files, outdated_current_epoch, zookeeper_logs, zook
 /// Whether a server may be killed at this change of the file with this name.
 pub(super) fn survives(files: &dyn Files, change: FileChange, name: &str) -> bool {
     !is_ahead_of_current_epoch(files, change, name) && !leaves_hole(files, change, name)
+}
+
+/// It takes an epoch file that it cannot open for a missing one, and overwrites it.
+pub(super) fn survives_failed_open(file: &Path) -> bool {
+    file.file_stem().is_none_or(|name| name != "acceptedEpoch" && name != "currentEpoch")
 }
 
 /// It stores transactions of a new epoch before `currentEpoch`.
@@ -54,6 +61,13 @@ mod tests {
         assert_eq!(survived(&files, &[(Truncate, "log.21"), (Remove, "log.29")]), [false; 2]);
         let harmless = [(Truncate, "log.2a"), (Remove, "log.2b"), (Remove, "log.18"), (Create, "log.29")];
         assert_eq!(survived(&files, &harmless), [true; 4]);
+    }
+
+    #[test]
+    fn only_the_epoch_files_must_open() {
+        let survived = |name| survives_failed_open(&Path::new("data/version-2").join(name));
+        assert_eq!(["acceptedEpoch", "currentEpoch", "currentEpoch.tmp"].map(survived), [false; 3]);
+        assert_eq!(["log.100000001", "snapshot.*"].map(survived), [true; 2]);
     }
 
     #[test]

@@ -322,7 +322,7 @@ impl Workload for ZooKeeper {
     }
 
     fn survives_failed_open(file: &Path) -> bool {
-        file.file_stem().is_none_or(|name| name != "acceptedEpoch" && name != "currentEpoch")
+        fatal_crashes::survives_failed_open(file)
     }
 
     fn served_without(&self, lost: Node) -> Vec<String> {
