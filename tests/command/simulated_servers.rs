@@ -124,7 +124,7 @@ fn sequences_are_either_chosen_or_excluded_and_only_for_a_workload() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_brokers_give_up_a_stalled_connection() {
     let (_, history) = run(0, "kafka", "--nodes 2 --workload-time 1s --sequence stalled-connection");
-    contains(&history, &["watch BrokerHeartbeat request", "watch Fetch request"]);
+    contains(&history, &["watch BrokerHeartbeat request", "watch Fetch response", "watch Fetch request"]);
 }
 
 #[test]

@@ -125,6 +125,20 @@ fn slow_broker_that_waits_too_long_on_a_stalled_connection_fails() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
+fn slow_node_that_waits_for_ever_for_the_metadata_log_fails() {
+    let home = scratch("home");
+    let file =
+        REFERENCE.replace("\n{{settings}}", "\ncontroller.quorum.request.timeout.ms=900000\n{{settings}}");
+    // Without kills, the sequence comes first.
+    fs::write(home.join("mine.toml"), format!("faults = ['cut']\n{}", file.replace("power_loss", "#")))
+        .expect("a launch file");
+    let line = "conformance --target launch:mine.toml workload --threads 1 --workload-time 1s --sequence stalled-connection";
+    let output = command(&Vec::from_iter(line.split(' '))).current_dir(&home).output().expect("it runs");
+    contains(&text(&output), &["clients/recovery/12", "to fetch the metadata log"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
 fn slow_failing_fast_ends_a_cluster_during_its_faults() {
     let home = scratch("home");
     let forgetful =

@@ -26,8 +26,13 @@ pub(super) async fn run(
     // An older rule would take the message.
     nemesis.release();
     if !lock(&kafka.shared.view).has_zookeeper_controller() {
+        let statuses = &kafka.shared.context.statuses;
         let completed = stall_heartbeats(kafka, nemesis, rng).await?;
-        kafka.shared.context.statuses.record_sequence("stalled-heartbeat", completed.err());
+        statuses.record_sequence("stalled-heartbeat", completed.err());
+        kafka.await_health(nemesis).await?;
+        let completed = stall_metadata_fetch(kafka, nemesis, rng).await;
+        nemesis.record_release();
+        statuses.record_sequence("stalled-metadata-fetch", completed?.err());
     }
     kafka.await_health(nemesis).await?;
     let completed = stall_fetch(kafka, nemesis, rng).await;
@@ -35,17 +40,17 @@ pub(super) async fn run(
     completed
 }
 
-/// Holds the next of these responses. If there is one, returns that rule, and one that waits for such a request.
+/// Holds the next of these responses. If there is one, returns that rule, and one that waits for the awaited message.
 async fn stall(
     nemesis: &mut Nemesis<'_, Op>,
     response: &str,
-    request: &str,
+    awaited: &str,
 ) -> Result<Option<(OwnRule, OwnRule)>, Stop> {
     let held = nemesis.add_own_rule(&format!("hold {response}"))?;
     if !held.matches().await {
         return Ok(None);
     }
-    Ok(Some((held, nemesis.add_own_rule(&format!("watch {request}"))?)))
+    Ok(Some((held, nemesis.add_own_rule(&format!("watch {awaited}"))?)))
 }
 
 async fn stall_heartbeats(
@@ -100,6 +105,34 @@ async fn stall_heartbeat(
         false if view().controller() == controller => Ok(Some(broker)),
         false => Err("the controller changed meanwhile".into()),
     })
+}
+
+/// A node that waits for ever still sends heartbeats, and serves with metadata that no longer changes.
+async fn stall_metadata_fetch(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    rng: &mut Rng,
+) -> Result<Completed, Stop> {
+    let controller = || lock(&kafka.shared.view).controller();
+    let chosen = controller().and_then(|leader| Some((leader, rng.choice(nemesis.others(leader))?)));
+    let Some((leader, follower)) = chosen else { return Ok(Err("no controller is known".into())) };
+    // Those on the stalled connection stay behind the held one.
+    let response = format!("Fetch response from n{leader} to n{follower} topic=__cluster_metadata");
+    let Some((_held, next)) = stall(nemesis, &response, &response).await? else {
+        return Ok(Err(NO_MATCH.into()));
+    };
+    let has_fetched = async || match controller() {
+        _ if next.has_matched() => Ok(Ok(())),
+        Some(other) if other != leader => Ok(Err("the controller changed meanwhile".into())),
+        _ => Err("its last fetch got no response, and it has opened no other connection for one".to_owned()),
+    };
+    nemesis
+        .require(
+            GIVES_UP,
+            &format!("n{follower} to fetch the metadata log from n{leader} again"),
+            has_fetched,
+        )
+        .await
 }
 
 async fn stall_fetch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<Completed, Stop> {
