@@ -210,10 +210,11 @@ impl<'a> Pump<'a> {
                 _ => (Decoded::Unknown, None),
             };
             let mut checks = lock(&shared.checks);
+            let dialler = dialler.and_then(|id| checks.node(id));
             if let Decoded::Message(message) = &decoded {
                 checks.observe(link, dialler, self.direction, message);
             }
-            (decoded, dialler.filter(|id| checks.is_node(*id)))
+            (decoded, dialler)
         };
         match decoded {
             Decoded::Message(message) if has_rules => {

@@ -338,6 +338,13 @@ impl Messages {
         lock(&self.0.checks).stop_counting();
     }
 
+    /// Gives each node's id in messages, if that is not its number. If this corrects the ids after a message has passed, the checks
+    /// begin anew, without those that count a majority. It does not undo [`Self::ignore_ids`].
+    #[doc(hidden)]
+    pub fn set_ids(&self, ids: &BTreeMap<i32, i32>) {
+        lock(&self.0.checks).set_ids(ids);
+    }
+
     /// Turns off all checks, and stops trusting the ids in messages. For nodes that call themselves by other ids than their
     /// proxies do, or that get forged messages.
     pub fn ignore_ids(&self) {

@@ -53,6 +53,10 @@ pub(super) struct Brokers {
 }
 
 impl Brokers {
+    pub(super) fn forget(&mut self) {
+        *self = Self { has_eligible_leaders: self.has_eligible_leaders, ..Self::default() };
+    }
+
     pub(super) fn exited(&mut self, node: i32, exit: Exit) {
         let broker = self.all.entry(node).or_default();
         let process = std::mem::take(&mut broker.running);

@@ -9,7 +9,7 @@ mod kraft;
 mod partitions;
 mod zab;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -130,7 +130,8 @@ impl Link {
 /// What the checks of all protocols share.
 #[derive(Debug, Default)]
 struct Findings {
-    nodes: BTreeSet<i32>,
+    /// The nodes' numbers, by their ids in messages.
+    nodes: BTreeMap<i32, i32>,
     /// When each node last lost its disk.
     wiped: BTreeMap<i32, Instant>,
     /// Whether majorities cannot be counted, because the voters can change or a message has passed unread.
@@ -188,7 +189,7 @@ impl Findings {
 
     /// The node with this id.
     fn node(&self, id: Option<i64>) -> Option<i32> {
-        id?.try_into().ok().filter(|id| self.nodes.contains(id))
+        self.nodes.get(&id?.try_into().ok()?).copied()
     }
 
     /// Whether a node still has the disk that it had when a connection was opened.
@@ -253,6 +254,7 @@ impl Passing<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     pub(crate) has_seen_zab: bool,
+    has_seen_any: bool,
     findings: Findings,
     brokers: brokers::Brokers,
     kraft: kraft::Quorum,
@@ -263,7 +265,7 @@ pub(crate) struct Checks {
 impl Checks {
     pub(crate) fn new(nodes: &[i32]) -> Self {
         Self {
-            findings: Findings { nodes: nodes.iter().copied().collect(), ..Findings::default() },
+            findings: Findings { nodes: nodes.iter().map(|id| (*id, *id)).collect(), ..Findings::default() },
             ..Self::default()
         }
     }
@@ -276,10 +278,11 @@ impl Checks {
         message: &Arc<Message>,
     ) {
         self.has_seen_zab |= matches!(message.kind, Kind::Packet(_));
+        self.has_seen_any = true;
         let findings = &mut self.findings;
         let is_vote = message.kind == Kind::Api(ApiKey::Vote.key());
-        let is_node = |id: &i32| findings.nodes.contains(id);
-        let Some(dialler) = dialler.filter(is_node).filter(|_| is_node(&link.server)) else {
+        let is_to_node = findings.nodes.values().any(|node| *node == link.server);
+        let Some(dialler) = dialler.filter(|_| is_to_node) else {
             findings.is_uncounted |= is_vote || matches!(message.kind, Kind::Packet(_));
             return;
         };
@@ -298,9 +301,22 @@ impl Checks {
         }
     }
 
-    /// Whether a message that names this id means one of the nodes.
-    pub(crate) fn is_node(&self, id: i32) -> bool {
-        self.findings.nodes.contains(&id)
+    /// The node that a message means by this id.
+    pub(crate) fn node(&self, id: i32) -> Option<i32> {
+        self.findings.node(Some(id.into()))
+    }
+
+    pub(crate) fn set_ids(&mut self, ids: &BTreeMap<i32, i32>) {
+        let nodes = BTreeMap::from_iter(ids.iter().map(|(node, id)| (*id, *node)));
+        let findings = &mut self.findings;
+        if findings.nodes.is_empty() || findings.nodes == nodes {
+            return;
+        }
+        // What has passed so far was put down to the wrong nodes.
+        findings.is_uncounted |= self.has_seen_any;
+        (findings.nodes, findings.checked, findings.violations) = (nodes, BTreeMap::new(), Vec::new());
+        (self.kraft, self.partitions, self.zab) = Default::default();
+        self.brokers.forget();
     }
 
     pub(crate) fn ignore_ids(&mut self) {

@@ -5,6 +5,19 @@ use super::*;
 
 const TOPIC: Uuid = Uuid(7);
 
+fn vote_request(candidate: i32, epoch: i32, log: (i32, i64), pre_vote: bool) -> VoteRequest {
+    let asked = vote::request::PartitionData {
+        replica_epoch: epoch,
+        replica_id: candidate,
+        last_offset_epoch: log.0,
+        last_offset: log.1,
+        pre_vote,
+        ..Default::default()
+    };
+    let topics = vec![vote::request::TopicData { partitions: vec![asked], ..Default::default() }];
+    VoteRequest { topics, ..Default::default() }
+}
+
 impl Proxies {
     #[track_caller]
     fn violate(&self, clauses: &[&str]) {
@@ -14,24 +27,21 @@ impl Proxies {
 
     /// A voter grants a candidate's request. `log` is the candidate's last epoch and end offset.
     fn grant(&self, voter: usize, candidate: i32, epoch: i32, log: (i32, i64), pre_vote: bool) {
-        let asked = vote::request::PartitionData {
-            replica_epoch: epoch,
-            replica_id: candidate,
-            last_offset_epoch: log.0,
-            last_offset: log.1,
-            pre_vote,
-            ..Default::default()
-        };
         let granted = vote::response::PartitionData {
             leader_id: -1,
             leader_epoch: epoch,
             vote_granted: true,
             ..Default::default()
         };
-        let asked = vec![vote::request::TopicData { partitions: vec![asked], ..Default::default() }];
         let granted = vec![vote::response::TopicData { partitions: vec![granted], ..Default::default() }];
         let response = VoteResponse { topics: granted, ..Default::default() };
-        self.connect(voter).exchange(2, &VoteRequest { topics: asked, ..Default::default() }, &response);
+        self.connect(voter).exchange(2, &vote_request(candidate, epoch, log, pre_vote), &response);
+    }
+
+    /// The node with this id gets no response to its vote request, and serves a fetch of the node before it.
+    fn lead_without_votes(&self, node: usize, id: i32, epoch: i32) {
+        self.connect(1).there(&request(&vote_request(id, epoch, (0, 0), false), 2, 1));
+        self.connect(node).fetch(Uuid::METADATA, id - 1, epoch, 0, 0);
     }
 
     /// Broker 1 registers with controller 3.
@@ -127,6 +137,44 @@ fn second_vote_in_an_epoch_is_a_violation_unless_it_is_a_pre_vote_or_from_a_new_
 }
 
 #[test]
+fn ids_from_0_are_put_down_to_their_nodes() {
+    let proxies = Proxies::new();
+    proxies.messages.set_ids(&[(1, 0), (2, 1), (3, 2)].into());
+    proxies.grant(3, 0, 5, (0, 0), false);
+    // Confirming the ids forgets nothing.
+    proxies.messages.set_ids(&[(1, 0), (2, 1), (3, 2)].into());
+    proxies.grant(3, 1, 5, (0, 0), false);
+    proxies.lead_without_votes(2, 1, 9);
+    proxies.violate(&["kraft/vote/1", "kraft/vote/5"]);
+    assert_eq!(proxies.messages.violations()[0].what, "n3 voted for n1 and for n2 in epoch 5");
+}
+
+#[test]
+fn ids_that_are_corrected_late_restart_the_checks_without_majorities() {
+    let (proxies, ids) = (Proxies::new(), [(1, 0), (2, 1), (3, 2)].into());
+    // n1 votes for n3 while n2 campaigns. With n2's id taken for n1's, n1 seems to vote for itself too.
+    proxies.grant(1, 2, 6, (0, 0), false);
+    proxies.connect(3).exchange(2, &vote_request(1, 6, (0, 0), false), &VoteResponse::default());
+    proxies.violate(&["kraft/vote/1"]);
+    proxies.messages.set_ids(&ids);
+    proxies.lead_without_votes(2, 1, 9);
+    proxies.violate(&[]);
+    proxies.grant(1, 1, 10, (0, 0), false);
+    proxies.grant(1, 2, 10, (0, 0), false);
+    proxies.violate(&["kraft/vote/1"]);
+}
+
+#[test]
+fn ids_that_are_ignored_stay_so() {
+    let proxies = Proxies::new();
+    proxies.messages.ignore_ids();
+    proxies.messages.set_ids(&[(1, 0), (2, 1), (3, 2)].into());
+    proxies.grant(3, 0, 5, (0, 0), false);
+    proxies.grant(3, 1, 5, (0, 0), false);
+    proxies.violate(&[]);
+}
+
+#[test]
 fn vote_for_a_shorter_log_is_a_violation_unless_the_voter_has_truncated() {
     let proxies = Proxies::new();
     proxies.connect(3).fetch(Uuid::METADATA, 1, 2, 10, 0);
@@ -174,10 +222,7 @@ fn quorum_has_one_leader_in_an_epoch_and_it_has_a_majority() {
     proxies.violate(&[]);
     proxies.connect(2).fetch(Uuid::METADATA, 1, 2, 0, 0);
     proxies.violate(&["kraft/safety/1"]);
-    let asked = vote::request::PartitionData { replica_epoch: 3, replica_id: 2, ..Default::default() };
-    let topics = vec![vote::request::TopicData { partitions: vec![asked], ..Default::default() }];
-    proxies.connect(1).there(&request(&VoteRequest { topics, ..Default::default() }, 2, 1));
-    proxies.connect(2).fetch(Uuid::METADATA, 1, 3, 0, 0);
+    proxies.lead_without_votes(2, 2, 3);
     proxies.violate(&["kraft/safety/1", "kraft/vote/5"]);
 }
 
