@@ -45,6 +45,7 @@ fn broker_that_loses_records_in_a_kill_leaves_its_history_and_a_picture() {
     contains(&printed, &["kill n1", "Produce plain-", "isr/safety/3", "highwater-kafka-seed-1.cut.jsonl"]);
     contains(&printed, &["also violates clients/", "logs are in highwater-kafka-seed-1.logs"]);
     contains(&printed, &["left out: the rest of a cluster's checks", "--threads 1 workload-kafka"]);
+    contains(&printed, &["the node ids in the messages and logs of seed 1: n1=0"]);
     let log = fs::read_to_string(home.join("highwater-kafka-seed-1.logs/n1.log")).expect("a log");
     assert!(log.matches("forgetting").count() > 1, "{log}");
     let picture = fs::read_to_string(home.join("lost.svg")).expect("a picture");

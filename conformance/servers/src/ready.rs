@@ -19,7 +19,10 @@ pub(crate) fn wait_for_brokers(runtime: &Runtime, wire: &mut Wire, nodes: &mut N
         match runtime.block_on(unready(wire, Some(nodes)))? {
             Some(_) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
             Some((node, why)) => return Err(nodes.never_ready(node.0.into(), &why)),
-            None => return Ok(()),
+            None => {
+                nodes.learn_ids(&wire.ids());
+                return Ok(());
+            }
         }
     }
 }

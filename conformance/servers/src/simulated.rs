@@ -36,7 +36,7 @@ pub type SimulatedMain = fn(SimulatedStart) -> Pin<Box<dyn Future<Output = Resul
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SimulatedStart {
-    /// Its id, from 1.
+    /// Its `{{id}}`, from 1.
     pub id: u8,
     /// The launch file's `files`, by name.
     pub files: BTreeMap<String, String>,
@@ -114,12 +114,13 @@ impl SimulatedNodes {
     /// Starts the nodes, and waits until all serve.
     pub(crate) async fn launch(
         servers: &Simulated,
-        Shape { ids, non_voters, has_dedicated_controllers, settings }: &Shape,
+        Shape { ids, non_voters, has_dedicated_controllers, id_offset, settings }: &Shape,
     ) -> Result<Self, Fault> {
         let mut layout = Layout::default();
         layout.settings = settings.clone().into_iter().chain(servers.settings.clone()).collect();
         layout.non_voters = non_voters.clone();
         layout.has_dedicated_controllers = *has_dedicated_controllers;
+        layout.id_offset = *id_offset;
         let (disks, running, links, proxies) = Default::default();
         let mut nodes = Self {
             servers: servers.clone(),
@@ -131,6 +132,7 @@ impl SimulatedNodes {
             proxies,
         };
         ids.iter().try_for_each(|id| nodes.add_site(*id)).map_err(broken)?;
+        nodes.messages.set_ids(&nodes.ids());
         ids.iter().try_for_each(|id| nodes.start(*id)).map_err(broken)?;
         let within = servers.launch.node.ready_timeout.0;
         for id in ids {
@@ -171,6 +173,11 @@ impl SimulatedNodes {
         self.layout
             .nodes()
             .filter_map(move |(id, site)| Some((id, format!("{}:{}", site.host, site.ports.get(port)?))))
+    }
+
+    /// Each node's id in its protocol.
+    pub(crate) fn ids(&self) -> BTreeMap<i32, i32> {
+        self.layout.ids(0)
     }
 
     /// See [`Layout::port`].

@@ -85,6 +85,7 @@ impl Starter {
             is_dynamic: false,
             non_voters: self.non_voters.clone(),
             has_dedicated_controllers: false,
+            id_offset: 0,
             judges_exits: true,
         }
     }
@@ -139,6 +140,7 @@ impl Starter {
             is_dynamic: false,
             non_voters: Vec::new(),
             has_dedicated_controllers: false,
+            id_offset: 0,
             judges_exits: false,
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };

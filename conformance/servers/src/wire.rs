@@ -172,6 +172,11 @@ impl Wire {
         Ok(self.connections(node)?.broker_id)
     }
 
+    /// Each node's id in the protocol, by its number.
+    pub(crate) fn ids(&self) -> BTreeMap<i32, i32> {
+        self.nodes.iter().map(|(node, connections)| (node.0.into(), connections.broker_id)).collect()
+    }
+
     /// Brokers may choose their own ids. Identifies them by address, or by port if they spell their host
     /// differently.
     fn learn_ids(&mut self, brokers: &[MetadataResponseBroker]) {

@@ -49,6 +49,8 @@ pub struct Launch {
     pub(crate) footprint: OnceLock<Footprint>,
     /// What the first cluster's brokers reported.
     pub(crate) features: OnceLock<Features>,
+    /// By how much the id of the first cluster's n1 exceeded its `{{node.id}}`.
+    pub(crate) added_to_ids: OnceLock<i32>,
 }
 
 impl Launch {
@@ -87,6 +89,7 @@ impl Launch {
                 used: BTreeSet::new(),
                 footprint: OnceLock::new(),
                 features: OnceLock::new(),
+                added_to_ids: OnceLock::new(),
                 file,
                 node,
                 vars,
@@ -140,6 +143,11 @@ impl Launch {
     /// Whether a node can be a broker without being a controller.
     pub(crate) fn has_roles(&self) -> bool {
         !self.is_ensemble() && self.uses("process.roles")
+    }
+
+    /// Whether a workload may choose the brokers' ids.
+    pub(crate) fn has_drawn_ids(&self) -> bool {
+        !self.is_ensemble() && self.uses("node.id")
     }
 
     /// Whether a setting may name a path below `{{data}}`. A server in a container may see that directory elsewhere, and would lose

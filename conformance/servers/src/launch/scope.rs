@@ -81,6 +81,8 @@ pub(crate) struct Layout {
     pub(crate) non_voters: Vec<i32>,
     /// Whether the other nodes are only controllers.
     pub(crate) has_dedicated_controllers: bool,
+    /// `{{node.id}}` minus `{{id}}`.
+    pub(crate) id_offset: i32,
     /// The placeholders that have been filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
@@ -116,6 +118,11 @@ impl Layout {
             ProcessRef::Node(id) => Some((*id, site)),
             ProcessRef::Service(_) => None,
         })
+    }
+
+    /// Each node's `{{node.id}}`, plus this.
+    pub(crate) fn ids(&self, added: i32) -> BTreeMap<i32, i32> {
+        self.nodes().map(|(node, _)| (node, (node + self.id_offset).saturating_add(added))).collect()
     }
 
     pub(crate) fn is_only_controller(&self, id: i32) -> bool {
@@ -257,6 +264,7 @@ impl<'a> Scope<'a> {
         Ok(match name {
             "id" => id()?.to_string(),
             "index" => (id()? - 1).to_string(),
+            "node.id" => (id()? + self.layout.id_offset).to_string(),
             "nodes" => {
                 self.layout.nodes().filter(|(id, _)| !self.layout.is_only_controller(*id)).count().to_string()
             }
@@ -322,7 +330,7 @@ impl<'a> Scope<'a> {
     fn unknown(&self) -> String {
         let mut known: BTreeSet<String> = BUILT_IN.map(str::to_owned).into();
         known.retain(|name| name != "key" && name != "value");
-        known.extend(["process.roles", "server.role", "voters.format"].map(str::to_owned));
+        known.extend(["node.id", "process.roles", "server.role", "voters.format"].map(str::to_owned));
         known.extend(self.launch.vars.keys().cloned());
         known.extend(
             self.site().ports.keys().flat_map(|port| [format!("port.{port}"), format!("advertised.{port}")]),

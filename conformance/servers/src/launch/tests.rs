@@ -104,6 +104,14 @@ fn list_has_an_entry_for_each_node_and_another_for_its_own() {
 }
 
 #[test]
+fn drawn_ids_leave_the_nodes_numbers_alone() {
+    let launch = parse("[node]\ncommand = 'x'\n[lists.all]\neach = '{{node.id}}'").unwrap();
+    let layout = Layout { id_offset: -1, ..layout(BTreeMap::new()) };
+    let text = Scope::new(&launch, &layout, ProcessRef::Node(2)).word("{{node.id}} {{id}} {{list.all}}");
+    assert_eq!(text.unwrap(), "1 2 0,1,2");
+}
+
+#[test]
 fn settings_replace_lines_and_reach_the_environment() {
     let rules = "[settings]\neach = '{{key}}: {{value}}'\nenv_prefix = 'K_'\nrename = { 'x.y' = 'a.b' }";
     let launch = parse(&format!("[node]\ncommand = 'x'\n{rules}")).unwrap();

@@ -4,6 +4,7 @@ mod cuts;
 mod excerpt;
 mod exit;
 mod footprint;
+mod ids;
 mod instance;
 mod layout;
 mod logs;
@@ -63,6 +64,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) non_voters: Vec<i32>,
     /// Whether the others are only controllers.
     pub(crate) has_dedicated_controllers: bool,
+    /// See [`Layout::id_offset`].
+    pub(crate) id_offset: i32,
     /// Whether [`Nodes::check`] may report a node's exit as a violation.
     pub(crate) judges_exits: bool,
 }
@@ -82,6 +85,8 @@ pub(crate) struct Nodes {
     audited: Option<Instant>,
     /// Where nodes were connected to since then. Reading that takes so long that doing it for each link would draw a cut out.
     peers: BTreeMap<i32, BTreeSet<std::net::SocketAddr>>,
+    /// The ids that the proxies were told before the nodes started.
+    expected_ids: BTreeMap<i32, i32>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     /// How the process ended that [`Self::check`] last reported.
@@ -115,9 +120,7 @@ impl Nodes {
     pub(crate) fn prepare(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
-        if !launch.uses("id") || launch.uses("index") {
-            nodes.messages().inspect(Messages::ignore_ids);
-        }
+        nodes.expect_ids();
         for service in launch.services() {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
@@ -142,6 +145,7 @@ impl Nodes {
         layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
         layout.non_voters = plan.non_voters.clone();
         layout.has_dedicated_controllers = plan.has_dedicated_controllers;
+        layout.id_offset = plan.id_offset;
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -155,6 +159,7 @@ impl Nodes {
             deadline: Instant::now(),
             audited: Some(Instant::now()),
             peers: BTreeMap::new(),
+            expected_ids: layout.ids(launch.added_to_ids.get().copied().unwrap_or_default()),
             is_used: false,
             exit: None,
             allowed_exits: AllowedExits::default(),

@@ -21,6 +21,8 @@ use crate::starter::Starter;
 use crate::wire::Wire;
 use crate::{Launch, Simulated};
 
+const UNEXPECTED_IDS: &str = "counts of votes and fetches between the nodes, whose ids are not consecutive, or differ between clusters";
+
 #[derive(Default)]
 pub(super) struct Cluster {
     pub(super) nodes: Option<Servers>,
@@ -52,13 +54,13 @@ impl From<Fault> for Unstarted {
 pub(super) async fn simulate(servers: &Simulated, shape: Shape) -> Result<Cluster, Fault> {
     let nodes = SimulatedNodes::launch(servers, &shape).await?;
     let addresses = nodes.addresses(CLIENT).filter(|(id, _)| shape.serves(*id)).collect();
-    let Shape { ids, non_voters, settings, .. } = shape;
+    let Shape { non_voters, settings, .. } = shape;
     Ok(Cluster {
         addresses,
         controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !non_voters.contains(id)).collect(),
+        ids: nodes.ids(),
         nodes: Some(Servers::Simulated(Box::new(nodes))),
         can: servers.capabilities(),
-        ids: ids.iter().map(|id| (*id, *id)).collect(),
         settings,
         non_voters: non_voters.len(),
     })
@@ -72,7 +74,7 @@ pub(super) fn launch(
     observer: &dyn WorkloadObserver,
     statuses: &Statuses,
 ) -> Result<Cluster, Unstarted> {
-    let Shape { ids, non_voters, has_dedicated_controllers, settings } = shape;
+    let Shape { ids, non_voters, has_dedicated_controllers, id_offset, settings } = shape;
     let starter = Starter::new(Arc::clone(launch))?;
     if let Err(why) = launch.power_loss() {
         statuses.leave_out(format!("power losses ({why})"));
@@ -84,9 +86,10 @@ pub(super) fn launch(
             method: if launch.allows_proxies() { Some(Method::Proxies) } else { plan.method },
             non_voters: non_voters.clone(),
             has_dedicated_controllers: *has_dedicated_controllers,
+            id_offset: *id_offset,
             ..plan
         };
-        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes)).map_err(Unstarted::from)
+        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes, statuses)).map_err(Unstarted::from)
     };
     let start_without_settings = |cause: &str| {
         let cluster = start(&BTreeMap::new())?;
@@ -110,15 +113,21 @@ pub(super) fn launch(
     Ok(Cluster { can: starter.capabilities(), non_voters: non_voters.len(), ..cluster })
 }
 
-fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
+fn serving(
+    runtime: &Runtime,
+    launch: &Launch,
+    mut nodes: Nodes,
+    statuses: &Statuses,
+) -> Result<Cluster, Fault> {
     let (places, mut ids) = (nodes.places(), BTreeMap::new());
     if launch.is_ensemble() {
         wait_for_service(runtime, &mut nodes)?;
     } else {
         let mut wire = Wire::new(&places);
         wait_for_brokers(runtime, &mut wire, &mut nodes)?;
-        for member in wire.members() {
-            ids.insert(member.0.into(), wire.broker_id(member)?);
+        ids = wire.ids();
+        if nodes.were_mistaken(&ids) {
+            statuses.leave_out(UNEXPECTED_IDS.to_owned());
         }
     }
     nodes.begin_use();

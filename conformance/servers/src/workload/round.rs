@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_client::Connector;
-use highwater_conformance_history::operation::{Protocol, Time};
+use highwater_conformance_history::operation::{Node, Protocol, Time};
 use highwater_conformance_history::{Anomaly, History, Message, Violation};
 use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
@@ -58,6 +58,8 @@ pub(super) struct Round<'a> {
 /// What happened.
 pub(super) struct Played {
     pub(super) nodes: usize,
+    /// See [`list_ids`].
+    pub(super) ids: Option<String>,
     pub(super) history: History,
     pub(super) operations: usize,
     pub(super) faults: usize,
@@ -76,13 +78,16 @@ pub(super) struct Played {
 impl Played {
     /// A round whose cluster never served, because a node exited.
     fn unstarted<W: Workload>(seed: u64, shape: &Shape, found: &str) -> Self {
-        let Shape { ids, non_voters, has_dedicated_controllers, settings } = shape;
+        let Shape { ids, non_voters, has_dedicated_controllers, id_offset, settings } = shape;
         let voters = ids.len() - non_voters.len();
-        let description = describe(seed, ids.len(), voters, *has_dedicated_controllers, settings);
+        let listed = list_ids(&ids.iter().map(|node| (*node, node + id_offset)).collect());
+        let description =
+            describe(seed, ids.len(), voters, *has_dedicated_controllers, listed.as_deref(), settings);
         let (clause, expected) = KEEPS_RUNNING;
         let violations = vec![Violation::new(0, clause, found, expected)];
         Self {
             nodes: ids.len(),
+            ids: listed,
             history: History::with_violations::<W::Op>(Vec::new(), Vec::new(), violations)
                 .described(description),
             operations: 0,
@@ -98,17 +103,25 @@ impl Played {
     }
 }
 
+/// Such as `n1=0 n2=1`. `None` if each node's id is its number.
+fn list_ids(ids: &BTreeMap<Node, i32>) -> Option<String> {
+    let listed = Vec::from_iter(ids.iter().map(|(node, id)| format!("n{node}={id}"))).join(" ");
+    ids.iter().any(|(node, id)| node != id).then_some(listed)
+}
+
 /// For the header of a history.
 fn describe(
     seed: u64,
     nodes: usize,
     voters: usize,
     are_dedicated: bool,
+    ids: Option<&str>,
     settings: &BTreeMap<String, String>,
 ) -> String {
     let roles = if are_dedicated { " that are only controllers" } else { "" };
+    let ids = ids.map(|ids| format!(" (node ids {ids})")).unwrap_or_default();
     let settings = String::from_iter(settings.iter().map(|(key, value)| format!(" {key}={value}")));
-    format!("seed {seed}, {nodes} nodes, {voters} voters{roles}{settings}")
+    format!("seed {seed}, {nodes} nodes, {voters} voters{roles}{ids}{settings}")
 }
 
 pub(super) fn play<W: Workload>(
@@ -158,7 +171,9 @@ pub(super) fn play<W: Workload>(
     };
     let dedicated = controllers.keys().filter(|node| !addresses.contains_key(node)).count();
     let size = dedicated + addresses.len();
-    let description = describe(round.seed, size, size - non_voters, dedicated > 0, &settings);
+    let listed = list_ids(&ids);
+    let description =
+        describe(round.seed, size, size - non_voters, dedicated > 0, listed.as_deref(), &settings);
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
         seed: round.seed,
@@ -233,6 +248,7 @@ pub(super) fn play<W: Workload>(
     let faults = operations.iter().filter(|one| one.op.as_fault().is_some()).count();
     Ok(Played {
         nodes: size,
+        ids: listed,
         operations: operations.len() - faults,
         faults,
         history: History::with_violations(operations, recorder.take_later_faults(), violations)

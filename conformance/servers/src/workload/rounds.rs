@@ -296,6 +296,9 @@ impl Judge<'_> {
         let is_cut_short = report.inconclusive.as_ref().is_some_and(|why| why.ends_with("interrupted"))
             && observer.goes_on();
         let is_wanted = (report.failure.is_some() || report.inconclusive.is_some()) && !is_cut_short;
+        if let Some(ids) = played.ids.as_ref().filter(|_| is_wanted) {
+            report.notes.push(format!("the node ids in the messages and logs of seed {}: {ids}", self.seed));
+        }
         if is_wanted || self.request.options.histories.is_some() {
             match self.save(&played.history, anomaly) {
                 Ok((path, note)) if is_wanted => {

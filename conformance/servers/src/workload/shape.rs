@@ -22,12 +22,18 @@ const DEDICATED: [usize; 2] = [3, 7];
 const CONTROLLERS: usize = 3;
 const BROKERS_MIN: usize = 3;
 
+/// The first `{{node.id}}` of consecutive seeds. Servers mistake 0 for no node, and cut ids to a byte or use them as indexes.
+/// No seed that draws a single node gets 0, where a field that is never set would look right.
+const FIRST_IDS: [i32; 4] = [255, 0, 1, 0];
+
 pub(crate) struct Shape {
     pub(crate) ids: Vec<i32>,
     /// The last nodes, which are only brokers or observers.
     pub(crate) non_voters: Vec<i32>,
     /// Whether the others are only controllers.
     pub(crate) has_dedicated_controllers: bool,
+    /// `{{node.id}}` minus `{{id}}`.
+    pub(crate) id_offset: i32,
     pub(crate) settings: BTreeMap<String, String>,
 }
 
@@ -95,7 +101,8 @@ pub(super) fn draw<W: Workload>(
         None => rng.choice([3, size]).unwrap_or(size),
     };
     let non_voters: Vec<i32> = ids.iter().copied().skip(voters).filter(|_| has_roles).collect();
-    Ok(Shape { ids, non_voters, has_dedicated_controllers: dedicated.is_some(), settings })
+    let id_offset = if launch.has_drawn_ids() { FIRST_IDS[place % FIRST_IDS.len()] - 1 } else { 0 };
+    Ok(Shape { ids, non_voters, has_dedicated_controllers: dedicated.is_some(), id_offset, settings })
 }
 
 /// The size of the cluster, if it gets dedicated controllers.
@@ -140,10 +147,7 @@ mod tests {
 
     const ALLOWED: &str = "capabilities = ['dedicated-controllers']";
 
-    /// How many nodes are only controllers, only brokers, and both.
-    fn roles(keys: &str, seed: u64, nodes: Option<u8>, is_chosen: bool) -> Result<[usize; 3], String> {
-        let node = "[node]\nports = ['client', 'controller']\ncommand = 'x {{process.roles}} {{settings}}'";
-        let launch = Launch::parse(&format!("{keys}\n{node}"), "x.toml", Path::new("/"), &[]).unwrap();
+    fn shape(launch: &Launch, seed: u64, nodes: Option<u8>, is_chosen: bool) -> Result<Shape, Fault> {
         let round = Round {
             seed,
             nodes,
@@ -155,8 +159,14 @@ mod tests {
             sequences: &[],
             except_sequences: &[],
         };
-        let shape = draw::<Kafka>(&launch, round, &mut Rng::with_seed(1), &Statuses::default());
-        let shape = shape.map_err(|fault| fault.to_string())?;
+        draw::<Kafka>(launch, round, &mut Rng::with_seed(1), &Statuses::default())
+    }
+
+    /// How many nodes are only controllers, only brokers, and both.
+    fn roles(keys: &str, seed: u64, nodes: Option<u8>, is_chosen: bool) -> Result<[usize; 3], String> {
+        let node = "[node]\nports = ['client', 'controller']\ncommand = 'x {{process.roles}} {{settings}}'";
+        let launch = Launch::parse(&format!("{keys}\n{node}"), "x.toml", Path::new("/"), &[]).unwrap();
+        let shape = shape(&launch, seed, nodes, is_chosen).map_err(|fault| fault.to_string())?;
         let controllers = shape.ids.iter().filter(|id| !shape.serves(**id)).count();
         Ok([controllers, shape.non_voters.len(), shape.ids.len() - controllers - shape.non_voters.len()])
     }
@@ -175,6 +185,17 @@ mod tests {
             let has_share = |share| clusters.iter().any(|it| share_of(it.0) == share && it.1 >= 3);
             assert!((0..SHARES).all(has_share), "{clusters:?}");
         }
+    }
+
+    #[test]
+    fn only_brokers_that_take_a_node_id_get_others_than_their_numbers() {
+        let first_ids = |head: &str, id: &str| {
+            let text = format!("{head}\n[node]\ncommand = 'x {{{{{id}}}}}'");
+            let launch = Launch::parse(&text, "x.toml", Path::new("/"), &[]).unwrap();
+            [1, 2, 3, 4, 14].map(|seed| shape(&launch, seed, None, false).unwrap().id_offset + 1)
+        };
+        assert_eq!(first_ids("", "node.id"), [0, 1, 0, 255, 1]);
+        assert_eq!([first_ids("", "id"), first_ids("protocol = 'zookeeper'", "node.id")], [[1; 5]; 2]);
     }
 
     #[test]
