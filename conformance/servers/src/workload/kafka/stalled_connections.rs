@@ -18,6 +18,8 @@ const GIVES_UP: Requirement =
 /// A broker that is slow by chance is fenced too, so a violation takes this many failures in a row.
 const ATTEMPTS: usize = 4;
 
+const NO_CONTROLLER: &str = "no controller is known";
+
 pub(super) async fn run(
     kafka: &Kafka,
     nemesis: &mut Nemesis<'_, Op>,
@@ -53,6 +55,13 @@ async fn stall(
     Ok(Some((held, nemesis.add_own_rule(&format!("watch {awaited}"))?)))
 }
 
+/// The active controller, and another of these nodes. Messages within the controller's own process may bypass the proxies.
+fn controller_and_other(kafka: &Kafka, mut nodes: Vec<Node>, rng: &mut Rng) -> Option<(Node, Node)> {
+    let controller = lock(&kafka.shared.view).controller()?;
+    nodes.retain(|node| *node != controller);
+    Some((controller, rng.choice(nodes)?))
+}
+
 async fn stall_heartbeats(
     kafka: &Kafka,
     nemesis: &mut Nemesis<'_, Op>,
@@ -77,10 +86,8 @@ async fn stall_heartbeat(
     rng: &mut Rng,
 ) -> Result<Result<Option<Node>, Reason>, Stop> {
     let (context, view) = (&kafka.shared.context, || lock(&kafka.shared.view));
-    // The heartbeats of the controller's own broker may bypass the proxies.
-    let controller = view().controller();
-    let Some(broker) = controller.and_then(|controller| rng.choice(context.nodes_except(controller))) else {
-        return Ok(Err("no controller is known".into()));
+    let Some((controller, broker)) = controller_and_other(kafka, context.nodes(), rng) else {
+        return Ok(Err(NO_CONTROLLER.into()));
     };
     let [response, request] =
         ["response to", "request from"].map(|side| format!("BrokerHeartbeat {side} n{broker}"));
@@ -102,7 +109,7 @@ async fn stall_heartbeat(
     nemesis.wait_for(began.elapsed() / 4, async || next.has_matched()).await?;
     Ok(match next.has_matched() {
         true => Ok(None),
-        false if view().controller() == controller => Ok(Some(broker)),
+        false if view().controller() == Some(controller) => Ok(Some(broker)),
         false => Err("the controller changed meanwhile".into()),
     })
 }
@@ -113,15 +120,15 @@ async fn stall_metadata_fetch(
     nemesis: &mut Nemesis<'_, Op>,
     rng: &mut Rng,
 ) -> Result<Completed, Stop> {
-    let controller = || lock(&kafka.shared.view).controller();
-    let chosen = controller().and_then(|leader| Some((leader, rng.choice(nemesis.others(leader))?)));
-    let Some((leader, follower)) = chosen else { return Ok(Err("no controller is known".into())) };
+    let Some((leader, follower)) = controller_and_other(kafka, nemesis.all(), rng) else {
+        return Ok(Err(NO_CONTROLLER.into()));
+    };
     // Those on the stalled connection stay behind the held one.
     let response = format!("Fetch response from n{leader} to n{follower} topic=__cluster_metadata");
     let Some((_held, next)) = stall(nemesis, &response, &response).await? else {
         return Ok(Err(NO_MATCH.into()));
     };
-    let has_fetched = async || match controller() {
+    let has_fetched = async || match lock(&kafka.shared.view).controller() {
         _ if next.has_matched() => Ok(Ok(())),
         Some(other) if other != leader => Ok(Err("the controller changed meanwhile".into())),
         _ => Err("its last fetch got no response, and it has opened no other connection for one".to_owned()),
