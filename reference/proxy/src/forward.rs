@@ -42,7 +42,7 @@ impl Shared {
         ends: [TcpStream; 2],
     ) -> Forwarding {
         Box::pin(async move {
-            let link = Link::new(connection.receiver(), connection.accepted());
+            let link = Link::new(connection.receiver(), connection.target(), connection.accepted());
             let state = Mutex::new(State { protocol: Recognised::Incomplete, link });
             let both = Both { shared: self, connection, state, closed: watch::Sender::new([false; 2]) };
             let [(from_dialler, to_dialler), (from_server, to_server)] = ends.map(TcpStream::into_split);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, mpsc};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use highwater_wire::Uuid;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
-use crate::checks::{Checks, Exit, Violation};
+use crate::checks::{BypassSearch, Checks, Exit, Violation};
 use crate::message::{Field, Message, Peer};
 use crate::protocols::{Topics, election_dialler};
 use crate::rule::Action;
@@ -336,6 +337,19 @@ impl Messages {
     /// Turns off the checks that count a majority, because the voters can change.
     pub fn allow_voter_changes(&self) {
         lock(&self.0.checks).stop_counting();
+    }
+
+    /// Sets what is asked when a count of votes or fetches falls short. `search` gets the address of the port at which that
+    /// happened. If it describes a connection that bypasses the proxies there, nothing is violated, and the counting ends.
+    #[doc(hidden)]
+    pub fn search_bypasses_with(&self, search: impl Fn(SocketAddr) -> Option<String> + Send + 'static) {
+        lock(&self.0.checks).bypass_search = Some(BypassSearch(Box::new(search)));
+    }
+
+    /// Why no majorities are counted, if a bypass or unexpected ids are the cause.
+    #[doc(hidden)]
+    pub fn why_uncounted(&self) -> Option<String> {
+        lock(&self.0.checks).why_uncounted.clone()
     }
 
     /// Gives each node's id in messages, if that is not its number. If this corrects the ids after a message has passed, the checks

@@ -51,6 +51,12 @@ impl Owners {
         trees.extend(tree.map(|tree| (node, tree)));
     }
 
+    /// The processes of the nodes that are up.
+    #[doc(hidden)]
+    pub fn trees(&self) -> BTreeMap<i32, Tree> {
+        self.trees.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     pub(crate) fn runs(&self, node: i32) -> bool {
         self.trees.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&node)
     }

@@ -155,6 +155,12 @@ impl Connection {
         self.route.to
     }
 
+    /// The receiver's own address.
+    #[doc(hidden)]
+    pub fn target(&self) -> SocketAddr {
+        self.route.target
+    }
+
     /// When the proxy accepted it.
     pub fn accepted(&self) -> Instant {
         self.accepted

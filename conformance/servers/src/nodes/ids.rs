@@ -5,14 +5,20 @@ use std::collections::BTreeMap;
 use super::Nodes;
 
 impl Nodes {
-    /// Brokers are taken to number themselves as in the first cluster. No client's request tells the id of a ZooKeeper server.
     pub(super) fn expect_ids(&self) {
-        let (Some(messages), launch) = (self.messages(), &self.launch) else { return };
-        if !launch.is_ensemble() {
-            messages.set_ids(&self.expected_ids);
-        } else if !(launch.uses("id") || launch.uses("node.id")) || launch.uses("index") {
-            messages.ignore_ids();
+        let Some(messages) = self.messages() else { return };
+        match self.expected_ids() {
+            Some(ids) => messages.set_ids(&ids),
+            None => messages.ignore_ids(),
         }
+    }
+
+    /// Brokers are taken to number themselves as in the first cluster. ZooKeeper's servers tell their ids only to `conf`, which is off by default.
+    fn expected_ids(&self) -> Option<BTreeMap<i32, i32>> {
+        let launch = &self.launch;
+        let has_given_ids = (launch.uses("id") || launch.uses("node.id")) && !launch.uses("index");
+        let added = launch.added_to_ids.get().copied().unwrap_or_default();
+        (has_given_ids || !launch.is_ensemble()).then(|| self.layout.ids(added))
     }
 
     /// Takes the ids that Metadata has shown, by node.
@@ -23,9 +29,16 @@ impl Nodes {
         self.messages().inspect(|messages| messages.set_ids(ids));
     }
 
-    /// Whether the proxies have put the first messages down to the wrong nodes, or to none.
-    pub(crate) fn were_mistaken(&self, ids: &BTreeMap<i32, i32>) -> bool {
-        self.messages().is_some() && *ids != self.expected_ids
+    /// The checks that the proxies have left out because of the launch file, and why.
+    pub(crate) fn checks_left_out(&self) -> Option<String> {
+        let messages = self.messages().filter(|_| self.layout.nodes().count() > 1)?;
+        if self.expected_ids().is_none() {
+            return Some(format!(
+                "checks of the messages between the servers (in {}, make {{{{id}}}} each server's id, and do not use {{{{index}}}})",
+                self.launch.origin
+            ));
+        }
+        messages.why_uncounted().map(|why| format!("counts of votes and fetches between the nodes ({why})"))
     }
 }
 
@@ -38,21 +51,41 @@ mod tests {
     use crate::Launch;
     use crate::starter::Starter;
 
-    /// For each of two clusters that show these ids, whether the proxies were mistaken.
-    fn mistakes(ids: [i32; 2]) -> [bool; 2] {
-        let text = "cuts = ['proxies']\n[node]\ncommand = 'x {{advertised.client}}'";
-        let launch = Launch::parse(text, "x.toml", Path::new("/"), &[]).unwrap();
-        let (starter, ids) = (Starter::new(Arc::new(launch)).unwrap(), (1..).zip(ids).collect());
+    fn starter(head: &str, command: &str) -> Starter {
+        let text =
+            format!("{head}\ncuts = ['proxies']\n[node]\ncommand = 'x {{{{advertised.client}}}} {command}'");
+        Starter::new(Arc::new(Launch::parse(&text, "x.toml", Path::new("/"), &[]).unwrap())).unwrap()
+    }
+
+    /// For each of two clusters that show these ids, whether they were expected.
+    fn are_expected(ids: [i32; 2]) -> [bool; 2] {
+        let (starter, ids) = (starter("", ""), BTreeMap::from_iter((1..).zip(ids)));
         [(); 2].map(|()| {
             let nodes = starter.prepare(&[1, 2], &BTreeMap::new()).unwrap();
+            let expected = nodes.expected_ids().unwrap();
             nodes.learn_ids(&ids);
-            nodes.were_mistaken(&ids)
+            expected == ids
         })
     }
 
     #[test]
     fn consecutive_ids_are_known_from_the_second_cluster_on() {
-        assert_eq!([[1, 2], [0, 1], [1001, 1002]].map(mistakes), [[false; 2], [true, false], [true, false]]);
-        assert_eq!(mistakes([10, 20]), [true; 2]);
+        assert_eq!(
+            [[1, 2], [0, 1], [1001, 1002]].map(are_expected),
+            [[true; 2], [false, true], [false, true]]
+        );
+        assert_eq!(are_expected([10, 20]), [false; 2]);
+    }
+
+    #[test]
+    fn ensemble_with_its_own_ids_is_told_what_it_loses() {
+        let left_out = |command, nodes| {
+            starter("protocol = 'zookeeper'", command)
+                .prepare(nodes, &BTreeMap::new())
+                .unwrap()
+                .checks_left_out()
+        };
+        assert!(left_out("{{index}}", &[1, 2]).unwrap().contains("make {{id}} each server's id"));
+        assert_eq!([left_out("{{id}}", &[1, 2]), left_out("{{index}}", &[1])], [None, None]);
     }
 }

@@ -1,5 +1,6 @@
 //! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
 
+mod bypass;
 mod cuts;
 mod excerpt;
 mod exit;
@@ -45,13 +46,6 @@ const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
 /// The interval between readiness checks.
 const LOOK: Duration = Duration::from_millis(30);
 
-/// The interval between checks for connections that bypass the proxies, while links are cut.
-const AUDIT: Duration = Duration::from_secs(1);
-
-/// All clusters share the kernel's list of connections. It may be this old for those checks, and for the one at a cut.
-const AUDIT_AGE: Duration = Duration::from_millis(500);
-const CUT_AGE: Duration = Duration::from_millis(30);
-
 /// Describes the cluster to start.
 pub(crate) struct Plan<'a> {
     pub(crate) ids: &'a [i32],
@@ -85,8 +79,6 @@ pub(crate) struct Nodes {
     audited: Option<Instant>,
     /// Where nodes were connected to since then. Reading that takes so long that doing it for each link would draw a cut out.
     peers: BTreeMap<i32, BTreeSet<std::net::SocketAddr>>,
-    /// The ids that the proxies were told before the nodes started.
-    expected_ids: BTreeMap<i32, i32>,
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     /// How the process ended that [`Self::check`] last reported.
@@ -121,6 +113,7 @@ impl Nodes {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
         nodes.expect_ids();
+        nodes.explain_counts_by_bypasses();
         for service in launch.services() {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
@@ -159,7 +152,6 @@ impl Nodes {
             deadline: Instant::now(),
             audited: Some(Instant::now()),
             peers: BTreeMap::new(),
-            expected_ids: layout.ids(launch.added_to_ids.get().copied().unwrap_or_default()),
             is_used: false,
             exit: None,
             allowed_exits: AllowedExits::default(),
@@ -518,55 +510,7 @@ impl Nodes {
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
-        self.audit_if_due()?;
-        self.audited.map_or(Ok(()), |_| {
-            self.refuse_bypass(from, to, CUT_AGE).and(self.refuse_bypass(to, from, CUT_AGE))
-        })
-    }
-
-    /// Ends the checks for connections that bypass the proxies, which take long if there are many sockets.
-    pub(crate) fn trust_cuts(&mut self) {
-        self.audited = None;
-    }
-
-    fn audit_if_due(&mut self) -> Result<(), Fault> {
-        if self.audited.is_some_and(|last| last.elapsed() >= AUDIT) {
-            self.audit_with(AUDIT_AGE)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
-    pub(crate) fn audit(&mut self) -> Result<(), Fault> {
-        self.audit_with(CUT_AGE)
-    }
-
-    fn audit_with(&mut self, age: Duration) -> Result<(), Fault> {
-        self.peers.clear();
-        let cut = self.cuts.iter().flat_map(Cuts::all);
-        let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
-        let result = both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to, age));
-        // These may be too old for the next cut.
-        self.peers.clear();
-        // Counted from the end, so that slow checks leave time for the case.
-        self.audited = self.audited.map(|_| Instant::now());
-        result
-    }
-
-    fn refuse_bypass(&mut self, from: i32, to: i32, age: Duration) -> Result<(), Fault> {
-        let process = self.processes.get(&ProcessRef::Node(from)).filter(|_| self.messages().is_some());
-        let Some(process) = process else { return Ok(()) };
-        let site = &self.layout.sites[&ProcessRef::Node(to)];
-        let mut peers = self.peers.entry(from).or_insert_with(|| process.tree().cached_peers(age)).clone();
-        peers.retain(|peer| Some(peer.ip().to_string()) != site.proxy_host);
-        match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
-            None => Ok(()),
-            Some((name, _)) => Err(Fault::Unsupported(format!(
-                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, bypassing the proxies; in {}, give other nodes {{{{advertised.{name}}}}}, or cut with namespaces",
-                self.launch.origin
-            ))),
-        }
+        self.audit_new_cut(from, to)
     }
 
     fn heal(&mut self, from: i32, to: i32) -> Result<(), Fault> {

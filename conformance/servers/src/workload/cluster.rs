@@ -21,8 +21,6 @@ use crate::starter::Starter;
 use crate::wire::Wire;
 use crate::{Launch, Simulated};
 
-const UNEXPECTED_IDS: &str = "counts of votes and fetches between the nodes, whose ids are not consecutive, or differ between clusters";
-
 #[derive(Default)]
 pub(super) struct Cluster {
     pub(super) nodes: Option<Servers>,
@@ -89,7 +87,7 @@ pub(super) fn launch(
             id_offset: *id_offset,
             ..plan
         };
-        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes, statuses)).map_err(Unstarted::from)
+        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes)).map_err(Unstarted::from)
     };
     let start_without_settings = |cause: &str| {
         let cluster = start(&BTreeMap::new())?;
@@ -113,12 +111,7 @@ pub(super) fn launch(
     Ok(Cluster { can: starter.capabilities(), non_voters: non_voters.len(), ..cluster })
 }
 
-fn serving(
-    runtime: &Runtime,
-    launch: &Launch,
-    mut nodes: Nodes,
-    statuses: &Statuses,
-) -> Result<Cluster, Fault> {
+fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
     let (places, mut ids) = (nodes.places(), BTreeMap::new());
     if launch.is_ensemble() {
         wait_for_service(runtime, &mut nodes)?;
@@ -126,9 +119,6 @@ fn serving(
         let mut wire = Wire::new(&places);
         wait_for_brokers(runtime, &mut wire, &mut nodes)?;
         ids = wire.ids();
-        if nodes.were_mistaken(&ids) {
-            statuses.leave_out(UNEXPECTED_IDS.to_owned());
-        }
     }
     nodes.begin_use();
     nodes.stop_judging_exits();

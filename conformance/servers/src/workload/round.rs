@@ -234,6 +234,7 @@ pub(super) fn play<W: Workload>(
     // This drops the clients, which records the requests that still wait.
     drop(runtime);
     let (violations, logs) = (nemesis.violations(), nemesis.open_logs());
+    nemesis.checks_left_out().into_iter().for_each(|what| statuses.leave_out(what));
     drop(nemesis);
 
     let of_proxies = violations.iter().map(|it| (between_nodes(it, |time| recorder.time_of(time)), None));

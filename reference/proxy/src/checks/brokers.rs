@@ -157,9 +157,8 @@ impl Brokers {
         // A sole voter commits without any fetch.
         if let Some(offset) = passing.message.common.number(Field::Offset).filter(|offset| *offset > 0)
             && let Some((end, shown)) = self.committed.get(&node).filter(|_| node != passing.server)
-            && !findings.is_uncounted
         {
-            findings.check("isr/broker/3", offset < *end, || {
+            findings.check_counted("isr/broker/3", offset < *end, || {
                 let what = format!(
                     "n{node} claims to have applied the metadata at offset {offset}, and can know only of commits below {end}"
                 );

@@ -187,8 +187,8 @@ impl Quorum {
     fn check_last_epoch(&mut self, findings: &mut Findings, passing: &Passing<'_>, now: LastEpoch) {
         let node = passing.dialler;
         let (possible, shown) = self.last_epochs.entry(node).or_insert_with(|| now.clone());
-        if passing.is(ApiKey::Vote) && !findings.is_uncounted {
-            findings.check("kraft/vote/8", now.0 <= *possible, || {
+        if passing.is(ApiKey::Vote) {
+            findings.check_counted("kraft/vote/8", now.0 <= *possible, || {
                 let what = format!(
                     "n{node} asks for a vote with a log that ends in epoch {}, and has neither led nor fetched in an epoch after {possible}",
                     now.0
@@ -260,10 +260,10 @@ impl Quorum {
         };
         // Only a later leader can have shortened its log. And a vote may be granted again after the candidate has won.
         let is_kept = *diverged <= Some(*leader_epoch) && shown.at() < request.at();
-        if is_kept && (is_pre_vote || *leader_epoch < epoch) && !findings.is_uncounted {
+        if is_kept && (is_pre_vote || *leader_epoch < epoch) {
             let (clause, vote) =
                 if is_pre_vote { ("kraft/prevote/3", "pre-vote") } else { ("kraft/vote/2", "vote") };
-            findings.check(clause, offered >= *own, || {
+            findings.check_counted(clause, offered >= *own, || {
                 let end = |(epoch, offset): Position| format!("offset {offset} of epoch {epoch}");
                 let (offered, own) = (end(offered), end(*own));
                 let what = format!("n{voter} granted a {vote} to n{candidate}, whose log ends at {offered}, after its own reached {own}");
@@ -279,9 +279,9 @@ impl Quorum {
             findings.check_leader("kraft/safety/1", first, &now, || format!("epoch {epoch}"));
         }
         // An election that began before the proxies did has no first request here.
-        if known.leader.is_none() && known.grants.contains(&(now.0, now.0)) && !findings.is_uncounted {
+        if known.leader.is_none() && known.grants.contains(&(now.0, now.0)) {
             let votes = known.grants.iter().filter(|(candidate, _)| *candidate == now.0).count();
-            findings.check("kraft/vote/5", 2 * votes > voters, || {
+            findings.check_counted("kraft/vote/5", 2 * votes > voters, || {
                 let what =
                     format!("n{} leads epoch {epoch} with the votes of {votes} of {voters} voters", now.0);
                 (what, known.votes.values().map(|(_, seen)| seen.clone()).chain([now.1.clone()]).collect())
@@ -321,12 +321,11 @@ impl Quorum {
             link.high_watermark.take().filter(|(before, _)| *before == epoch).map(|(_, last)| last);
         let (offset, needed) = (now.0, self.voters.len() / 2);
         // Its first high watermark may be from an earlier epoch.
-        if let Some((_, earlier)) =
-            last.as_ref().filter(|(before, _)| *before < offset && !findings.is_uncounted)
+        if let Some((_, earlier)) = last.as_ref().filter(|(before, _)| *before < offset)
             && let Some(known) = self.epochs.get(epoch)
         {
             let reached = known.fetched.values().filter(|fetched| **fetched >= offset).count();
-            findings.check("kraft/commit/3", reached >= needed, || {
+            findings.check_counted("kraft/commit/3", reached >= needed, || {
                 let what = format!(
                     "n{leader} moved its high watermark to {offset} in epoch {epoch}, when {reached} followers had reached it and {needed} had to"
                 );

@@ -11,6 +11,7 @@ mod zab;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,17 @@ const VIOLATIONS_MAX: usize = 3;
 
 /// How many of the latest epochs are remembered.
 const EPOCHS_MAX: usize = 256;
+
+const UNEXPECTED_IDS: &str = "their ids are not consecutive, or differ between clusters";
+
+/// Given the address of a node's port, describes a connection that reaches the same port of any node without a proxy.
+pub(crate) struct BypassSearch(pub(crate) Box<dyn Fn(SocketAddr) -> Option<String> + Send>);
+
+impl fmt::Debug for BypassSearch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BypassSearch")
+    }
+}
 
 /// Messages that contradict a clause of the specifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,6 +124,8 @@ type Shown<T = i64> = (T, Seen);
 #[derive(Debug)]
 pub(crate) struct Link {
     server: i32,
+    /// The server's own address.
+    target: SocketAddr,
     accepted: Instant,
     /// Whether it has carried a message between nodes that the checks read.
     is_checked: bool,
@@ -121,9 +135,9 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(server: i32, accepted: Instant) -> Self {
+    pub(crate) fn new(server: i32, target: SocketAddr, accepted: Instant) -> Self {
         let (kraft, partitions, zab) = Default::default();
-        Self { server, accepted, is_checked: false, kraft, partitions, zab }
+        Self { server, target, accepted, is_checked: false, kraft, partitions, zab }
     }
 }
 
@@ -138,21 +152,45 @@ struct Findings {
     is_uncounted: bool,
     checked: BTreeMap<&'static str, u64>,
     violations: Vec<Violation>,
+    /// Violations in the latest message that a connection which bypasses the proxies would explain.
+    unconfirmed: Vec<Violation>,
 }
 
 impl Findings {
     /// Records a check. If it fails, `failure` says what happened and gives the messages.
     fn check(&mut self, clause: &'static str, holds: bool, failure: impl FnOnce() -> (String, Vec<Seen>)) {
+        let violation = self.new_violation(clause, holds, failure);
+        self.violations.extend(violation);
+    }
+
+    /// Like [`Self::check`], for a check that relies on seeing all messages between the nodes.
+    fn check_counted(
+        &mut self,
+        clause: &'static str,
+        holds: bool,
+        failure: impl FnOnce() -> (String, Vec<Seen>),
+    ) {
+        if !self.is_uncounted {
+            let violation = self.new_violation(clause, holds, failure);
+            self.unconfirmed.extend(violation);
+        }
+    }
+
+    fn new_violation(
+        &mut self,
+        clause: &'static str,
+        holds: bool,
+        failure: impl FnOnce() -> (String, Vec<Seen>),
+    ) -> Option<Violation> {
         *self.checked.entry(clause).or_default() += 1;
         if holds || self.violations.iter().filter(|other| other.clause == clause).count() >= VIOLATIONS_MAX {
-            return;
+            return None;
         }
         let (what, mut shown) = failure();
         shown.sort_by_key(Seen::at);
         let describe = |seen: &Seen| seen.message.describe(seen.from, seen.to, &seen.message.parts);
-        if !self.violations.iter().any(|other| other.what == what) {
-            self.violations.push(Violation { clause, what, messages: shown.iter().map(describe).collect() });
-        }
+        let is_new = !self.violations.iter().any(|other| other.what == what);
+        is_new.then(|| Violation { clause, what, messages: shown.iter().map(describe).collect() })
     }
 
     /// Checks that a value is at least the previous one, which it then replaces.
@@ -255,6 +293,9 @@ impl Passing<'_> {
 pub(crate) struct Checks {
     pub(crate) has_seen_zab: bool,
     has_seen_any: bool,
+    pub(crate) bypass_search: Option<BypassSearch>,
+    /// Why no majorities are counted, if the nodes could be set up so that they are.
+    pub(crate) why_uncounted: Option<String>,
     findings: Findings,
     brokers: brokers::Brokers,
     kraft: kraft::Quorum,
@@ -299,6 +340,22 @@ impl Checks {
             }
             _ => {}
         }
+        self.confirm(link.target);
+    }
+
+    /// Looking for a bypass takes long, so it waits for a violation. The connection has then just been used.
+    fn confirm(&mut self, target: SocketAddr) {
+        let found = std::mem::take(&mut self.findings.unconfirmed);
+        let search = self.bypass_search.as_ref().filter(|_| !found.is_empty());
+        match search.and_then(|search| search.0(target)) {
+            Some(bypass) => self.stop_counting_because(bypass),
+            None => self.findings.violations.extend(found),
+        }
+    }
+
+    fn stop_counting_because(&mut self, why: String) {
+        self.stop_counting();
+        self.why_uncounted.get_or_insert(why);
     }
 
     /// The node that a message means by this id.
@@ -313,10 +370,12 @@ impl Checks {
             return;
         }
         // What has passed so far was put down to the wrong nodes.
-        findings.is_uncounted |= self.has_seen_any;
         (findings.nodes, findings.checked, findings.violations) = (nodes, BTreeMap::new(), Vec::new());
         (self.kraft, self.partitions, self.zab) = Default::default();
         self.brokers.forget();
+        if self.has_seen_any {
+            self.stop_counting_because(UNEXPECTED_IDS.to_owned());
+        }
     }
 
     pub(crate) fn ignore_ids(&mut self) {

@@ -176,11 +176,11 @@ impl Ensemble {
         what: impl Fn() -> String,
     ) {
         let needed = self.voters.len() / 2;
-        let Some(known) = self.epochs.get(epoch).filter(|_| !findings.is_uncounted) else { return };
+        let Some(known) = self.epochs.get(epoch) else { return };
         let links = (leader.unwrap_or(i32::MIN), i32::MIN)..=(leader.unwrap_or(i32::MAX), i32::MAX);
         let acks = known.acks.range(links).map(|(_, ack)| ack);
         let count = acks.clone().filter(|(acknowledged, _)| *acknowledged >= zxid).count();
-        findings.check(clause, count >= needed, || {
+        findings.check_counted(clause, count >= needed, || {
             let what = format!("{} when {count} followers had acknowledged it and {needed} had to", what());
             (what, acks.map(|(_, ack)| ack.clone()).chain([seen]).collect())
         });

@@ -146,6 +146,7 @@ fn ids_from_0_are_put_down_to_their_nodes() {
     proxies.grant(3, 1, 5, (0, 0), false);
     proxies.lead_without_votes(2, 1, 9);
     proxies.violate(&["kraft/vote/1", "kraft/vote/5"]);
+    assert_eq!(proxies.messages.why_uncounted(), None);
     assert_eq!(proxies.messages.violations()[0].what, "n3 voted for n1 and for n2 in epoch 5");
 }
 
@@ -159,9 +160,27 @@ fn ids_that_are_corrected_late_restart_the_checks_without_majorities() {
     proxies.messages.set_ids(&ids);
     proxies.lead_without_votes(2, 1, 9);
     proxies.violate(&[]);
+    assert!(proxies.messages.why_uncounted().unwrap().contains("ids are not consecutive"));
     proxies.grant(1, 1, 10, (0, 0), false);
     proxies.grant(1, 2, 10, (0, 0), false);
     proxies.violate(&["kraft/vote/1"]);
+}
+
+#[test]
+fn missing_majority_is_no_violation_if_a_connection_bypasses_the_proxies_at_that_port() {
+    let proxies = Proxies::new();
+    let bypassed = proxies.nodes[2].1.local_addr().unwrap();
+    proxies.messages.search_bypasses_with(move |target| (target == bypassed).then(|| "a bypass".to_owned()));
+    proxies.lead_without_votes(2, 2, 5);
+    proxies.violate(&["kraft/vote/5"]);
+    assert_eq!(proxies.messages.why_uncounted(), None);
+    proxies.lead_without_votes(3, 3, 6);
+    assert_eq!(proxies.messages.why_uncounted().as_deref(), Some("a bypass"));
+    // Nothing is counted any more, and the other checks go on.
+    proxies.lead_without_votes(2, 2, 7);
+    proxies.grant(1, 2, 8, (0, 0), false);
+    proxies.grant(1, 3, 8, (0, 0), false);
+    proxies.violate(&["kraft/vote/5", "kraft/vote/1"]);
 }
 
 #[test]

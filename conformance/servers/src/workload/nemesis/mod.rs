@@ -310,14 +310,19 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         let whole = links.iter().copied().filter(|link| self.cut.insert(*link)).collect();
         self.set_links(Action::Cut, whole, Injection::Cut)?;
         let is_first = !self.cut.is_empty() && !std::mem::replace(&mut self.is_audited, true);
-        // No check relies on a cut, so one that leaks is only worth a note.
-        if let Some(Err(targets::Fault::Unsupported(why))) =
-            self.launched().filter(|_| is_first).map(Nodes::audit)
-        {
+        if let Some(why) = is_first.then(|| self.leaking_cut()).flatten() {
             self.can.remove(&Capability::Links);
             self.context.statuses.leave_out(why);
         }
         Ok(())
+    }
+
+    /// Describes a connection that bypasses one of the current cuts. Looking takes too long to do it for each cut.
+    fn leaking_cut(&mut self) -> Option<String> {
+        match self.launched()?.audit() {
+            Err(targets::Fault::Unsupported(why)) => Some(why),
+            _ => None,
+        }
     }
 
     /// Cuts all links between these nodes and the others.
@@ -448,6 +453,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.messages.as_ref().map(Messages::violations).unwrap_or_default()
     }
 
+    /// See [`Nodes::checks_left_out`].
+    pub(super) fn checks_left_out(&mut self) -> Option<String> {
+        self.launched()?.checks_left_out()
+    }
+
     /// Ends all faults but the rules for messages.
     pub(super) fn repair(&mut self) -> Result<(), Stop> {
         self.heal()?;
@@ -568,7 +578,10 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
                 return Err(match expiry {
                     // Someone else's cluster may have faults of its own.
                     Expiry::Due if self.nodes.is_none() => Stop::Inconclusive(found),
-                    Expiry::Due => Stop::Violated(requirement, found),
+                    Expiry::Due => match self.leaking_cut() {
+                        Some(why) => Stop::Inconclusive(format!("{found}. That may be due to {why}")),
+                        None => Stop::Violated(requirement, found),
+                    },
                     Expiry::Overloaded => Stop::Overloaded(format!(
                         "{found}; the machine was overloaded, so run it again on a quieter one"
                     )),
