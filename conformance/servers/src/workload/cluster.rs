@@ -28,9 +28,8 @@ pub(super) struct Cluster {
     pub(super) addresses: BTreeMap<Node, String>,
     pub(super) controllers: BTreeMap<Node, String>,
     pub(super) ids: BTreeMap<Node, i32>,
-    pub(super) settings: BTreeMap<String, String>,
-    /// How many nodes do not vote.
-    pub(super) non_voters: usize,
+    /// With the settings that the nodes accepted.
+    pub(super) shape: Shape,
 }
 
 /// Why a cluster of real processes did not start.
@@ -52,15 +51,13 @@ impl From<Fault> for Unstarted {
 pub(super) async fn simulate(servers: &Simulated, shape: Shape) -> Result<Cluster, Fault> {
     let nodes = SimulatedNodes::launch(servers, &shape).await?;
     let addresses = nodes.addresses(CLIENT).filter(|(id, _)| shape.serves(*id)).collect();
-    let Shape { non_voters, settings, .. } = shape;
     Ok(Cluster {
         addresses,
-        controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !non_voters.contains(id)).collect(),
+        controllers: nodes.addresses(CONTROLLER).filter(|(id, _)| !shape.non_voters.contains(id)).collect(),
         ids: nodes.ids(),
         nodes: Some(Servers::Simulated(Box::new(nodes))),
         can: servers.capabilities(),
-        settings,
-        non_voters: non_voters.len(),
+        shape,
     })
 }
 
@@ -87,7 +84,9 @@ pub(super) fn launch(
             id_offset: *id_offset,
             ..plan
         };
-        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes)).map_err(Unstarted::from)
+        let cluster = starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))?;
+        let shape = Shape { settings: settings.clone(), ..shape.clone() };
+        Ok::<_, Unstarted>(Cluster { shape, can: starter.capabilities(), ..cluster })
     };
     let start_without_settings = |cause: &str| {
         let cluster = start(&BTreeMap::new())?;
@@ -98,17 +97,16 @@ pub(super) fn launch(
         statuses.leave_out(format!("the drawn settings, with which {first} {last}"));
         Ok::<_, Unstarted>(cluster)
     };
-    let cluster = match start(settings) {
-        Ok(cluster) => Cluster { settings: settings.clone(), ..cluster },
-        Err(unstarted) if settings.is_empty() => return Err(unstarted),
-        Err(Unstarted::Other(fault)) => start_without_settings(&fault.to_string())?,
-        Err(Unstarted::Violated(found)) if observer.accepts(KEEPS_RUNNING.0, &found) => {
+    match start(settings) {
+        Err(Unstarted::Other(fault)) if !settings.is_empty() => start_without_settings(&fault.to_string()),
+        Err(Unstarted::Violated(found))
+            if !settings.is_empty() && observer.accepts(KEEPS_RUNNING.0, &found) =>
+        {
             statuses.violate(KEEPS_RUNNING, found.clone());
-            start_without_settings(&found)?
+            start_without_settings(&found)
         }
-        Err(unstarted) => return Err(unstarted),
-    };
-    Ok(Cluster { can: starter.capabilities(), non_voters: non_voters.len(), ..cluster })
+        started => started,
+    }
 }
 
 fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {

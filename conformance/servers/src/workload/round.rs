@@ -78,15 +78,12 @@ pub(super) struct Played {
 impl Played {
     /// A round whose cluster never served, because a node exited.
     fn unstarted<W: Workload>(seed: u64, shape: &Shape, found: &str) -> Self {
-        let Shape { ids, non_voters, has_dedicated_controllers, id_offset, settings } = shape;
-        let voters = ids.len() - non_voters.len();
-        let listed = list_ids(&ids.iter().map(|node| (*node, node + id_offset)).collect());
-        let description =
-            describe(seed, ids.len(), voters, *has_dedicated_controllers, listed.as_deref(), settings);
+        let listed = list_ids(&shape.node_ids());
+        let description = shape.describe(seed, listed.as_deref());
         let (clause, expected) = KEEPS_RUNNING;
         let violations = vec![Violation::new(0, clause, found, expected)];
         Self {
-            nodes: ids.len(),
+            nodes: shape.ids.len(),
             ids: listed,
             history: History::with_violations::<W::Op>(Vec::new(), Vec::new(), violations)
                 .described(description),
@@ -109,19 +106,14 @@ fn list_ids(ids: &BTreeMap<Node, i32>) -> Option<String> {
     ids.iter().any(|(node, id)| node != id).then_some(listed)
 }
 
-/// For the header of a history.
-fn describe(
-    seed: u64,
-    nodes: usize,
-    voters: usize,
-    are_dedicated: bool,
-    ids: Option<&str>,
-    settings: &BTreeMap<String, String>,
-) -> String {
-    let roles = if are_dedicated { " that are only controllers" } else { "" };
-    let ids = ids.map(|ids| format!(" (node ids {ids})")).unwrap_or_default();
-    let settings = String::from_iter(settings.iter().map(|(key, value)| format!(" {key}={value}")));
-    format!("seed {seed}, {nodes} nodes, {voters} voters{roles}{ids}{settings}")
+/// Adds the ids to the cause of a cluster that did not start, unless they are the usual ones.
+fn with_ids(fault: Fault, shape: &Shape) -> Fault {
+    match (fault, list_ids(&shape.node_ids())) {
+        (Fault::Broken(why), Some(ids)) => Fault::Broken(format!(
+            "{why}\nThe node ids were {ids}. If the product refuses those, write {{{{id}}}} for {{{{node.id}}}}"
+        )),
+        (fault, _) => fault,
+    }
 }
 
 pub(super) fn play<W: Workload>(
@@ -145,7 +137,7 @@ pub(super) fn play<W: Workload>(
     let handle = runtime.handle().clone();
     // Its draws must differ from the clients'.
     let _simulation = is_simulated.then(|| (handle.enter(), Simulation::begin(!round.seed)));
-    let Cluster { mut nodes, mut can, addresses, controllers, ids, settings, non_voters } = match clusters {
+    let Cluster { mut nodes, mut can, addresses, controllers, ids, shape } = match clusters {
         Clusters::Launched(launch) => {
             let shape = draw::<W>(launch, round, &mut rng, &statuses)?;
             match cluster::launch(&runtime, launch, &shape, observer, &statuses) {
@@ -153,7 +145,7 @@ pub(super) fn play<W: Workload>(
                 Err(Unstarted::Violated(found)) => {
                     return Ok(Played::unstarted::<W>(round.seed, &shape, &found));
                 }
-                Err(Unstarted::Other(fault)) => return Err(fault),
+                Err(Unstarted::Other(fault)) => return Err(with_ids(fault, &shape)),
             }
         }
         Clusters::Simulated(servers) => {
@@ -163,17 +155,16 @@ pub(super) fn play<W: Workload>(
         Clusters::Brokers(addresses, _) => Cluster {
             ids: addresses.keys().map(|id| (*id, *id)).collect(),
             addresses: addresses.clone(),
+            shape: Shape::of(addresses.keys().copied()),
             ..Cluster::default()
         },
         Clusters::Servers(addresses) => {
-            Cluster { addresses: (1..).zip(addresses.iter().cloned()).collect(), ..Cluster::default() }
+            let addresses = BTreeMap::from_iter((1..).zip(addresses.iter().cloned()));
+            Cluster { shape: Shape::of(addresses.keys().copied()), addresses, ..Cluster::default() }
         }
     };
-    let dedicated = controllers.keys().filter(|node| !addresses.contains_key(node)).count();
-    let size = dedicated + addresses.len();
-    let listed = list_ids(&ids);
-    let description =
-        describe(round.seed, size, size - non_voters, dedicated > 0, listed.as_deref(), &settings);
+    let (size, listed) = (shape.ids.len(), list_ids(&ids));
+    let description = shape.describe(round.seed, listed.as_deref());
     can.retain(|capability| size > 1 || *capability != Capability::Links);
     let context = Context {
         seed: round.seed,
@@ -187,8 +178,8 @@ pub(super) fn play<W: Workload>(
         addresses: Arc::new(addresses),
         controllers: Arc::new(controllers),
         ids: Arc::new(ids),
-        voters: size - non_voters,
-        settings: Arc::new(settings),
+        voters: shape.voters(),
+        settings: Arc::new(shape.settings),
         later_settings: nodes.as_ref().map(Servers::later_settings).unwrap_or_default(),
         prefix: match &mut nodes {
             Some(nodes) => nodes.launched().map_or("", |nodes| nodes.topic_prefix()).to_owned(),

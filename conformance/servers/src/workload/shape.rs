@@ -22,10 +22,11 @@ const DEDICATED: [usize; 2] = [3, 7];
 const CONTROLLERS: usize = 3;
 const BROKERS_MIN: usize = 3;
 
-/// The first `{{node.id}}` of consecutive seeds. Servers mistake 0 for no node, and cut ids to a byte or use them as indexes.
+/// The first `{{node.id}}` of consecutive seeds. Faulty servers mistake 0 for no node, cut ids to a byte, or use them as indexes.
 /// No seed that draws a single node gets 0, where a field that is never set would look right.
 const FIRST_IDS: [i32; 4] = [255, 0, 1, 0];
 
+#[derive(Clone, Default)]
 pub(crate) struct Shape {
     pub(crate) ids: Vec<i32>,
     /// The last nodes, which are only brokers or observers.
@@ -38,6 +39,28 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
+    /// For a cluster that someone else has started.
+    pub(super) fn of(nodes: impl IntoIterator<Item = i32>) -> Self {
+        Self { ids: nodes.into_iter().collect(), ..Self::default() }
+    }
+
+    pub(super) fn voters(&self) -> usize {
+        self.ids.len() - self.non_voters.len()
+    }
+
+    /// Each node's `{{node.id}}`.
+    pub(super) fn node_ids(&self) -> BTreeMap<i32, i32> {
+        self.ids.iter().map(|node| (*node, node + self.id_offset)).collect()
+    }
+
+    /// For the header of a history.
+    pub(super) fn describe(&self, seed: u64, listed_ids: Option<&str>) -> String {
+        let roles = if self.has_dedicated_controllers { " that are only controllers" } else { "" };
+        let ids = listed_ids.map(|ids| format!(" (node ids {ids})")).unwrap_or_default();
+        let settings = String::from_iter(self.settings.iter().map(|(key, value)| format!(" {key}={value}")));
+        format!("seed {seed}, {} nodes, {} voters{roles}{ids}{settings}", self.ids.len(), self.voters())
+    }
+
     /// Whether a node serves clients.
     pub(super) fn serves(&self, id: i32) -> bool {
         !self.has_dedicated_controllers || self.non_voters.contains(&id)
