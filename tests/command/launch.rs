@@ -265,6 +265,37 @@ fn slow_cut_that_would_leak_is_skipped_with_the_port() {
     contains(&output, &["1 skip", "bypassing the proxies", "{{advertised.controller}}"]);
 }
 
+/// The report of a workload on three nodes, which must hold.
+fn workload_with(launch: &str) -> String {
+    let options = ["--nodes=3", "--threads=1", "--workload-time=1s", "--sequence=failover"];
+    ends(0, &[&["conformance", "--target", &write(launch).1, "workload"], &options[..]].concat())
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_fetches_that_bypass_the_proxies_are_not_reported_as_missing() {
+    let list = "[lists.direct]\neach = '{{node.id}}@{{host}}:{{port.controller}}'\n[node]";
+    let setup = "[ {{id}} != 3 ] || sed -i 's/voters=.*/voters={{list.direct}}/' {{dir}}/server.properties\n{{program}} storage";
+    let output = workload_with(&REFERENCE.replace("[node]", list).replace("{{program}} storage", setup));
+    contains(&output, &["left out: counts of votes and fetches between the nodes (n3 reaches n"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_quorum_without_proxies_leaves_out_what_needs_topic_names() {
+    let output = workload_with(&REFERENCE.replace("{{advertised.controller}}", "{{port.controller}}"));
+    contains(&output, &["follower-pace (no proxy saw a fetch of its topic)"]);
+}
+
+#[test]
+fn cluster_that_does_not_start_names_its_drawn_ids() {
+    let (_, target) = write(
+        REFERENCE.replace("{{program}} storage", "[ {{node.id}} != 0 ] || exit 3\n{{program}} storage"),
+    );
+    let output = ends(3, &["conformance", "--target", &target, "workload", "--nodes=3", "--threads=1"]);
+    contains(&output, &["The node ids were n1=0 n2=1 n3=2"]);
+}
+
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_adapter_that_only_injects_faults_passes_a_case_of_failover() {
