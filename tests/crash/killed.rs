@@ -17,7 +17,7 @@ const KILLS_MIN: u32 = 4;
 #[test]
 #[ignore = "takes ten seconds: .ci/crash"]
 fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
-    // The bound leaves time for the minimum number of kills on a busy machine.
+    // The bound leaves time for the minimum number of kills and elections on a busy machine.
     let bound = Duration::from_secs(120 + 20 * SECONDS * u64::from(effort()));
     Story::tell(bound, async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
@@ -25,7 +25,7 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
         load.goes_on(&mut nodes, 50).await;
         let (mut kills, mut changes) = (0, 0);
         let lasts = Duration::from_secs(SECONDS * u64::from(effort()));
-        while story.elapsed() < lasts || kills < KILLS_MIN * effort() {
+        while story.elapsed() < lasts || kills < KILLS_MIN * effort() || changes < 2 {
             let before = leaders(&mut nodes).await;
             let which = story.rng.usize(..=before.len());
             let victim = match before.get(which) {
@@ -58,7 +58,6 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
         }
         story.say(&format!("{kills} kills, {changes} changes of leaders"));
         end(&story, &mut nodes, load, 100 * usize::try_from(kills).expect("few")).await;
-        assert!(changes >= 2, "leaders changed {changes} times only");
     });
 }
 
