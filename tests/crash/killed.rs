@@ -14,6 +14,9 @@ const SECONDS: u64 = 6;
 /// The minimum number of kills per unit of effort.
 const KILLS_MIN: u32 = 4;
 
+/// A node that is back soon may still lead, but not so often.
+const KILLS_FOR_CHANGES: u32 = 30;
+
 #[test]
 #[ignore = "takes ten seconds: .ci/crash"]
 fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
@@ -55,6 +58,7 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
             let after = leaders(&mut nodes).await;
             changes +=
                 before.iter().zip(&after).filter(|(before, after)| before.leader != after.leader).count();
+            assert!(changes >= 2 || kills < KILLS_FOR_CHANGES, "{kills} kills changed {changes} leaders");
         }
         story.say(&format!("{kills} kills, {changes} changes of leaders"));
         end(&story, &mut nodes, load, 100 * usize::try_from(kills).expect("few")).await;
