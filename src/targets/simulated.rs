@@ -75,7 +75,8 @@ async fn broker(start: SimulatedStart) -> Result<(), String> {
 
 async fn coordination(start: SimulatedStart) -> Result<(), String> {
     const FILE: &str = "zoo.cfg";
-    let config = ServiceConfig::read_with_id(FILE, start.files[FILE].as_bytes(), start.id);
+    let id = start.files["data/myid"].trim().parse().map_err(|error| format!("data/myid: {error}"))?;
+    let config = ServiceConfig::read_with_id(FILE, start.files[FILE].as_bytes(), id);
     let config = config.map_err(|error| error.to_string())?;
     serve!(highwater_coordination::Server::start_simulated(config, start.disk), start)
 }

@@ -468,6 +468,7 @@ fn slow_history_has_the_messages_of_servers_that_forget_their_epochs() {
     let stated = history.lines().filter(|line| !line.contains(r#""client":"#)).collect::<Vec<_>>().join("\n");
     let printed = text(&fed(&mut command(&["history", "-"]), &stated));
     contains(&printed, &["zab/log/1", "kill n", " → n", ": FOLLOWERINFO "]);
+    contains(&history, &["node ids n1=127 n2=128 n3=129"]);
 }
 
 #[test]

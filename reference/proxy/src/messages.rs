@@ -221,8 +221,10 @@ impl Messages {
 
     /// Like [`Self::serve`], on a listener that may be simulated.
     pub async fn serve_on(self, listener: highwater_net::TcpListener, route: Route, links: Links) {
+        let shared = self.0.clone();
+        let sender = move |said: &[u8]| lock(&shared.checks).node(election_dialler(said)?);
         let forward = move |connection, read, ends| self.0.clone().forward(connection, read, ends);
-        serve_with(listener, route, links, Arc::new(forward), election_dialler).await;
+        serve_with(listener, route, links, Arc::new(forward), Arc::new(sender)).await;
     }
 
     /// Adds a rule. If several match a message, the oldest applies.

@@ -98,14 +98,14 @@ pub async fn serve_framed(listener: TcpListener, route: Route, links: Links, fra
         [Ok(client), Ok(server)] => framing.clone().forward(connection, read, [client, server]),
         [Err(error), _] | [_, Err(error)] => Box::pin(async { Err(error) }),
     };
-    serve_with(listener.into(), route, links, Arc::new(forward), |_| None).await;
+    serve_with(listener.into(), route, links, Arc::new(forward), Arc::new(|_| None)).await;
 }
 
 /// [`Framing::forward`] for connections that may be simulated.
 pub type Forward = Arc<dyn Fn(Arc<Connection>, Vec<u8>, [net::TcpStream; 2]) -> Forwarding + Send + Sync>;
 
 /// Finds the node that opened a connection in its first bytes, if the protocol names it.
-pub type SenderName = fn(&[u8]) -> Option<i32>;
+pub type SenderName = Arc<dyn Fn(&[u8]) -> Option<i32> + Send + Sync>;
 
 /// Like [`serve_framed`], on a listener that may be simulated. A simulated socket's owner is its host.
 pub async fn serve_with(
@@ -117,7 +117,8 @@ pub async fn serve_with(
 ) {
     loop {
         let (stream, _) = listener.accept("proxy").await;
-        let passing = pass(stream, net::event_time(), route.clone(), links.clone(), forward.clone(), name);
+        let passing =
+            pass(stream, net::event_time(), route.clone(), links.clone(), forward.clone(), name.clone());
         net::spawn(async move {
             // The two nodes see an error as a closed connection.
             let _ = passing.await;
@@ -298,7 +299,7 @@ async fn pass(
     let connection = Arc::new(Connection { route, links, ends, accepted, from: OnceCell::new_with(from) });
     if connection.links.has_cut_at(connection.route.to) {
         let sender = async || match connection.owner().await {
-            None => named_sender(&client, name).await,
+            None => named_sender(&client, &name).await,
             owner => owner,
         };
         connection.from.get_or_init(sender).await;
@@ -315,7 +316,7 @@ async fn pass(
 }
 
 /// The node that the first bytes name, if they have arrived.
-async fn named_sender(client: &net::TcpStream, name: SenderName) -> Option<i32> {
+async fn named_sender(client: &net::TcpStream, name: &SenderName) -> Option<i32> {
     let mut said = [0; 64];
     let count = timeout(PAUSE, client.as_real()?.peek(&mut said)).await.ok()?.ok()?;
     name(&said[..count])

@@ -145,9 +145,9 @@ impl Launch {
         !self.is_ensemble() && self.uses("process.roles")
     }
 
-    /// Whether a workload may choose the brokers' ids.
+    /// Whether a workload may choose the nodes' ids.
     pub(crate) fn has_drawn_ids(&self) -> bool {
-        !self.is_ensemble() && self.uses("node.id")
+        self.uses("node.id")
     }
 
     /// Whether a setting may name a path below `{{data}}`. A server in a container may see that directory elsewhere, and would lose

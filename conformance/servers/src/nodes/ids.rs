@@ -14,7 +14,7 @@ impl Nodes {
     }
 
     /// Brokers are taken to number themselves as in the first cluster. ZooKeeper's servers tell their ids only to `conf`, which is off by default.
-    fn expected_ids(&self) -> Option<BTreeMap<i32, i32>> {
+    pub(crate) fn expected_ids(&self) -> Option<BTreeMap<i32, i32>> {
         let launch = &self.launch;
         let has_given_ids = (launch.uses("id") || launch.uses("node.id")) && !launch.uses("index");
         let added = launch.added_to_ids.get().copied().unwrap_or_default();
@@ -34,7 +34,7 @@ impl Nodes {
         let messages = self.messages().filter(|_| self.layout.nodes().count() > 1)?;
         if self.expected_ids().is_none() {
             return Some(format!(
-                "checks of the messages between the servers (in {}, make {{{{id}}}} each server's id, and do not use {{{{index}}}})",
+                "checks of the messages between the servers (in {}, make {{{{node.id}}}} or {{{{id}}}} each server's id, and do not use {{{{index}}}})",
                 self.launch.origin
             ));
         }
@@ -85,7 +85,7 @@ mod tests {
                 .unwrap()
                 .checks_left_out()
         };
-        assert!(left_out("{{index}}", &[1, 2]).unwrap().contains("make {{id}} each server's id"));
+        assert!(left_out("{{index}}", &[1, 2]).unwrap().contains("or {{id}} each server's id"));
         assert_eq!([left_out("{{id}}", &[1, 2]), left_out("{{index}}", &[1])], [None, None]);
     }
 }

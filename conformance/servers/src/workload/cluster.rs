@@ -110,14 +110,15 @@ pub(super) fn launch(
 }
 
 fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
-    let (places, mut ids) = (nodes.places(), BTreeMap::new());
-    if launch.is_ensemble() {
+    let places = nodes.places();
+    let ids = if launch.is_ensemble() {
         wait_for_service(runtime, &mut nodes)?;
+        nodes.expected_ids().unwrap_or_default()
     } else {
         let mut wire = Wire::new(&places);
         wait_for_brokers(runtime, &mut wire, &mut nodes)?;
-        ids = wire.ids();
-    }
+        wire.ids()
+    };
     nodes.begin_use();
     nodes.stop_judging_exits();
     let serving = places.iter().filter(|(node, _)| !nodes.is_only_controller(**node));

@@ -159,7 +159,7 @@ struct Context<T> {
     addresses: Arc<BTreeMap<Node, String>>,
     /// The voters' controller ports, likewise, if the launch file names them.
     controllers: Arc<BTreeMap<Node, String>>,
-    /// Each node's id in Kafka's protocol.
+    /// Each node's id in its protocol. Those of ZooKeeper's servers are known only from a launch file.
     ids: Arc<BTreeMap<Node, i32>>,
     /// How many of the nodes vote. The others, with the highest numbers, are only brokers or observers.
     voters: usize,

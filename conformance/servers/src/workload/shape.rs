@@ -22,9 +22,13 @@ const DEDICATED: [usize; 2] = [3, 7];
 const CONTROLLERS: usize = 3;
 const BROKERS_MIN: usize = 3;
 
-/// The first `{{node.id}}` of consecutive seeds. Faulty servers mistake 0 for no node, cut ids to a byte, or use them as indexes.
+/// The first broker's `{{node.id}}` for consecutive seeds. Faulty servers mistake 0 for no node, cut ids to a byte, or use them as indexes.
 /// No seed that draws a single node gets 0, where a field that is never set would look right.
-const FIRST_IDS: [i32; 4] = [255, 0, 1, 0];
+const FIRST_BROKER_IDS: [i32; 4] = [255, 0, 1, 0];
+
+/// The same for ZooKeeper's servers, whose ids are 1 to 254. The id is the top byte of a session id, which is negative from 128 on.
+/// As text, 10 sorts before 9.
+const FIRST_SERVER_IDS: [i32; 4] = [1, 127, 128, 9];
 
 #[derive(Clone, Default)]
 pub(crate) struct Shape {
@@ -124,7 +128,8 @@ pub(super) fn draw<W: Workload>(
         None => rng.choice([3, size]).unwrap_or(size),
     };
     let non_voters: Vec<i32> = ids.iter().copied().skip(voters).filter(|_| has_roles).collect();
-    let id_offset = if launch.has_drawn_ids() { FIRST_IDS[place % FIRST_IDS.len()] - 1 } else { 0 };
+    let first_ids = if launch.is_ensemble() { FIRST_SERVER_IDS } else { FIRST_BROKER_IDS };
+    let id_offset = if launch.has_drawn_ids() { first_ids[place % first_ids.len()] - 1 } else { 0 };
     Ok(Shape { ids, non_voters, has_dedicated_controllers: dedicated.is_some(), id_offset, settings })
 }
 
@@ -211,14 +216,15 @@ mod tests {
     }
 
     #[test]
-    fn only_brokers_that_take_a_node_id_get_others_than_their_numbers() {
+    fn only_nodes_that_take_a_node_id_get_others_than_their_numbers() {
         let first_ids = |head: &str, id: &str| {
             let text = format!("{head}\n[node]\ncommand = 'x {{{{{id}}}}}'");
             let launch = Launch::parse(&text, "x.toml", Path::new("/"), &[]).unwrap();
             [1, 2, 3, 4, 14].map(|seed| shape(&launch, seed, None, false).unwrap().id_offset + 1)
         };
         assert_eq!(first_ids("", "node.id"), [0, 1, 0, 255, 1]);
-        assert_eq!([first_ids("", "id"), first_ids("protocol = 'zookeeper'", "node.id")], [[1; 5]; 2]);
+        assert_eq!(first_ids("protocol = 'zookeeper'", "node.id"), [127, 128, 9, 1, 128]);
+        assert_eq!([first_ids("", "id"), first_ids("protocol = 'zookeeper'", "id")], [[1; 5]; 2]);
     }
 
     #[test]

@@ -94,19 +94,20 @@ fn held_request_outlives_its_sender_and_a_cut() {
 fn closed_election_connection_is_held_by_the_id_in_its_handshake() {
     let proxies = Proxies::new();
     for (version, address) in [(&[][..], &[][..]), (&[-65536], &[0; 4]), (&[-65535], &[0; 4])] {
+    proxies.messages.set_ids(&[(1, 127), (2, 128), (3, 129)].into());
         let handshake = |id: i64| -> Vec<u8> {
             let longs = version.iter().chain([&id]).flat_map(|long| long.to_be_bytes());
             longs.chain(address.iter().copied()).collect()
         };
         proxies.links.cut([(1, 2)]);
-        for id in [1, 3] {
+        for id in [127, 129] {
             TcpStream::connect(proxies.nodes[1].0).unwrap().write_all(&handshake(id)).unwrap();
         }
-        hears(&mut proxies.accept(2), &handshake(3));
+        hears(&mut proxies.accept(2), &handshake(129));
         // The proxy has served a later connection, and still holds the first.
         proxies.connect(2).there(b"ruok");
         proxies.links.heal(|_| true);
-        hears(&mut proxies.accept(2), &handshake(1));
+        hears(&mut proxies.accept(2), &handshake(127));
     }
 }
 

@@ -35,7 +35,7 @@ fn create_session(session: i64) -> Vec<u8> {
 impl Peers {
     /// `number` tells the sessions of an epoch apart.
     pub(super) fn session_id(&self, number: i64) -> i64 {
-        (i64::from(LEADER) << 56) + (self.accepted.end() << 32) + number
+        (self.id(LEADER) << 56) + (self.accepted.end() << 32) + number
     }
 
     /// Makes the leader propose something.

@@ -37,7 +37,7 @@ impl Peers {
         ahead: i64,
     ) -> Played<(Link, Vote, i64)> {
         let own = self.new_round().await?;
-        let vote = greater(Vote { leader: LEADER.into(), ..own });
+        let vote = greater(Vote { leader: self.id(LEADER), ..own });
         let mut link = match vote.state {
             FOLLOWING => self.report_leader(step, vote).await?,
             _ => self.lead(step, &[(&self.supporters(), vote)]).await?,
@@ -70,7 +70,7 @@ impl Peers {
             self.propose("a later zxid", |it| Vote { zxid: it.zxid + 1, ..it }, 1).await?;
         link.send(packet::DIFF, own.zxid, None).await?;
         // A late copy of the winning vote is no reason to leave.
-        self.notify(&[LEADER], Vote { leader: LEADER.into(), zxid: own.zxid + 1, ..own }).await?;
+        self.notify(&[LEADER], Vote { leader: self.id(LEADER), zxid: own.zxid + 1, ..own }).await?;
         same("whether it waits for NEWLEADER", link.is_quiet().await, true)?;
         drop(link);
         self.new_round().await.map(drop)
@@ -147,7 +147,7 @@ impl Peers {
                 Err(_) => sleep(QUIET / 3).await,
             }
         };
-        let info = LearnerInfo { server_id: peer.into(), protocol_version: PROTOCOL, config_version: 0 };
+        let info = LearnerInfo { server_id: self.id(peer), protocol_version: PROTOCOL, config_version: 0 };
         link.send(kind, accepted << 32, Some(encode(&info))).await.map(|()| link)
     }
 

@@ -133,7 +133,7 @@ impl Peers {
     }
 
     async fn accept_stalled(&mut self, disk: Option<Disk<Op>>, held: Held) -> Played<Early<()>> {
-        let vote = established(Vote { leader: LEADER.into(), ..self.new_round().await? });
+        let vote = established(Vote { leader: self.id(LEADER), ..self.new_round().await? });
         let mut link = self.report_leader("a leader and its followers", vote).await?;
         let epoch = self.accepted.end() + 1;
         widen(&mut self.accepted, epoch);

@@ -28,6 +28,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -102,6 +103,7 @@ type Settings = BTreeMap<String, String>;
 type Port = (String, u16);
 
 struct Peers {
+    ids: Arc<BTreeMap<Node, i32>>,
     /// The election and quorum ports of each node.
     ports: BTreeMap<Node, [Port; 2]>,
     /// The ports of the proxies for [`LEADER`]'s quorum port, once the suite has taken their place.
@@ -143,6 +145,7 @@ async fn play(workload: &ZooKeeper, nemesis: &mut Nemesis<'_, Op>) -> Result<Com
         return Ok(Err("the launch file has no ports named `election` and `quorum`".into()));
     };
     let mut peers = Peers {
+        ids: Arc::clone(&workload.context.ids),
         ports,
         proxy_ports: Vec::new(),
         snapshot: None,
@@ -358,6 +361,11 @@ fn address((host, port): &Port) -> String {
 }
 
 impl Peers {
+    /// What a server is called in votes and greetings.
+    fn id(&self, node: Node) -> i64 {
+        self.ids.get(&node).copied().unwrap_or(node).into()
+    }
+
     /// The other voters.
     fn voters(&self) -> Vec<Node> {
         (LEADER..=self.asker).collect()
@@ -380,7 +388,7 @@ impl Peers {
                 Some(connection) => connection,
                 None => {
                     let ports = self.ports.get(&peer).unwrap_or(&self.ports[&self.asker]);
-                    bytes = greeting(peer.into(), &address(&ports[0]));
+                    bytes = greeting(self.id(peer), &address(&ports[0]));
                     Connection::open(SERVER, &address(&self.ports[&SERVER][0]), deadline)
                         .await
                         .map_err(failed)?
@@ -399,7 +407,7 @@ impl Peers {
 
     /// The asker's own vote, which is less than any other.
     async fn notify_round(&mut self, round: i64) -> Played {
-        let vote = Vote { state: LOOKING, leader: self.asker.into(), zxid: 0, round, epoch: 0 };
+        let vote = Vote { state: LOOKING, leader: self.id(self.asker), zxid: 0, round, epoch: 0 };
         self.notify(&[self.asker], vote).await
     }
 
@@ -461,7 +469,7 @@ impl Peers {
             self.notify_round(round).await?;
             sleep(LATER_ANSWER).await;
             vote = self.ask().await?;
-            if (vote.state, vote.leader, vote.round) == (LOOKING, SERVER.into(), round) {
+            if (vote.state, vote.leader, vote.round) == (LOOKING, self.id(SERVER), round) {
                 return narrow("the epoch in its vote", &mut self.current, vote.epoch).map(|()| vote);
             }
             sleep(QUIET).await;

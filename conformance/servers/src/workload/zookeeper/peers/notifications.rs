@@ -50,7 +50,7 @@ impl Peers {
     async fn raise_rounds(&mut self) -> Played {
         let own = self.new_round().await?;
         for round in (own.round + 1..).take(ASKS) {
-            let lesser = Vote { state: LOOKING, leader: LEADER.into(), zxid: 0, round, epoch: 0 };
+            let lesser = Vote { state: LOOKING, leader: self.id(LEADER), zxid: 0, round, epoch: 0 };
             self.notify(&[LEADER], lesser).await?;
             self.hear("another voter's later round", Vote { round, ..own }).await?;
         }
@@ -59,7 +59,7 @@ impl Peers {
 
     /// The old connections stay open, as after a loss of power.
     async fn reconnect(&mut self) -> Played {
-        let (own, id) = (self.new_round().await?, i64::from(self.asker));
+        let (own, id) = (self.new_round().await?, self.id(self.asker));
         let usual = greeting(id, &address(&self.ports[&self.asker][0]));
         let greetings = [
             ("a greeting with an id alone", id.to_be_bytes().into()),
@@ -82,7 +82,7 @@ impl Peers {
     /// Each would move the server to a later round. The connection must outlast them, and a frame that arrives in parts.
     async fn send_invalid(&mut self) -> Played {
         let own = self.new_round().await?;
-        let later = Vote { leader: self.asker.into(), round: own.round + 1, ..own };
+        let later = Vote { leader: self.id(self.asker), round: own.round + 1, ..own };
         for state in [-1, OBSERVING, OBSERVING + 1] {
             self.notify(&[self.asker], Vote { state, ..later }).await?;
         }

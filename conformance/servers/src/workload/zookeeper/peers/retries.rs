@@ -47,7 +47,7 @@ impl Peers {
     /// [`LEADER`] is elected, and never listens for its learners.
     pub(super) async fn refuse_learner(&mut self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
         let elect = async || {
-            let vote = Vote { leader: LEADER.into(), ..self.new_round().await? };
+            let vote = Vote { leader: self.id(LEADER), ..self.new_round().await? };
             self.notify(&self.supporters(), vote).await?;
             self.await_end_of_round(vote).await.map(|()| vote.round)
         };

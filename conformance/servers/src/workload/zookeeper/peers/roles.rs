@@ -45,13 +45,13 @@ impl Peers {
         let (own, epoch) = (self.ask().await?, *self.current.end());
         same("its state", own.state, state)?;
         let greater =
-            Vote { state: LOOKING, leader: from.into(), round: own.round + 1, epoch: epoch + 1, ..own };
+            Vote { state: LOOKING, leader: self.id(from), round: own.round + 1, epoch: epoch + 1, ..own };
         self.notify(&[from], greater).await?;
         sleep(LATER_ANSWER).await;
         same(
             "its vote in an established epoch",
             self.ask().await?,
-            Vote { leader: leader.into(), epoch, ..own },
+            Vote { leader: self.id(leader), epoch, ..own },
         )
     }
 

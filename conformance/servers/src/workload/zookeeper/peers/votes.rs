@@ -14,7 +14,7 @@ impl Peers {
     /// Sends votes that would have a quorum if they counted, or were adopted.
     pub(super) async fn send_idle_votes(&mut self) -> Played {
         let (supporters, own) = (self.supporters(), self.new_round().await?);
-        let rival = Vote { leader: LEADER.into(), ..own };
+        let rival = Vote { leader: self.id(LEADER), ..own };
         let greater = Vote { epoch: own.epoch + 1, ..rival };
         for (step, vote) in [
             (
@@ -25,7 +25,7 @@ impl Peers {
             ("a greater vote from an earlier round", Vote { round: own.round - 1, ..greater }),
             ("support from an earlier round", Vote { round: own.round - 1, ..own }),
             ("a vote with the zxid -1", Vote { zxid: -1, ..greater }),
-            ("a vote for a server that is no voter", Vote { leader: i64::from(self.asker) + 1, ..greater }),
+            ("a vote for a server that is no voter", Vote { leader: self.id(self.asker) + 1, ..greater }),
         ] {
             self.notify(&supporters, vote).await?;
             self.expect(step, own).await?;
@@ -54,7 +54,7 @@ impl Peers {
     /// The peers say that their election has ended, in another round.
     pub(super) async fn report_leaders(&mut self) -> Played {
         let (voters, own) = (self.voters(), self.new_round().await?);
-        let following = Vote { state: FOLLOWING, leader: LEADER.into(), round: own.round + 5, ..own };
+        let following = Vote { state: FOLLOWING, leader: self.id(LEADER), round: own.round + 5, ..own };
         let leading = Vote { state: LEADING, ..following };
         // These would be a quorum with the leader, and are none without it.
         let minority = &voters[1..=self.supporters().len()];
@@ -103,7 +103,7 @@ impl Peers {
         same(
             "its id and protocol version",
             (info.server_id, info.protocol_version),
-            (SERVER.into(), PROTOCOL),
+            (self.id(SERVER), PROTOCOL),
         )?;
         narrow("its accepted epoch", &mut self.accepted, zxid >> 32).map(|()| link)
     }

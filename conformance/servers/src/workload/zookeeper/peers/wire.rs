@@ -66,7 +66,7 @@ impl Vote {
             OBSERVING => "OBSERVING".to_owned(),
             other => format!("state {other}"),
         };
-        format!("notification ({state}, for n{} in round {})", self.leader, self.round)
+        format!("notification ({state}, for server {} in round {})", self.leader, self.round)
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
