@@ -282,9 +282,9 @@ fn slow_fetches_that_bypass_the_proxies_are_not_reported_as_missing() {
 
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
-fn slow_quorum_without_proxies_leaves_out_what_needs_topic_names() {
+fn slow_quorum_without_proxies_keeps_the_scripts_whose_rules_name_a_topic() {
     let output = workload_with(&REFERENCE.replace("{{advertised.controller}}", "{{port.controller}}"));
-    contains(&output, &["follower-pace (no proxy saw a fetch of its topic)"]);
+    assert!(!output.contains("follower-pace") && !output.contains("fetch-backoff"), "{output}");
 }
 
 #[test]

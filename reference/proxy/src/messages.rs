@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use crate::checks::{BypassSearch, Checks, Exit, Violation};
-use crate::message::{Field, Message, Peer};
+use crate::message::{Field, Message, Peer, Value};
 use crate::protocols::{Topics, election_dialler};
 use crate::rule::Action;
 use crate::{Rule, lock};
@@ -359,6 +359,12 @@ impl Messages {
     #[doc(hidden)]
     pub fn set_ids(&self, ids: &BTreeMap<i32, i32>) {
         lock(&self.0.checks).set_ids(ids);
+    }
+
+    /// Lets rules match a topic by its name in messages that have only its id, even if no message with both has passed.
+    #[doc(hidden)]
+    pub fn name_topic(&self, id: Uuid, name: &str) {
+        self.0.topics.learn(id, Value::text(name));
     }
 
     /// Turns off all checks, and stops trusting the ids in messages. For nodes that call themselves by other ids than their

@@ -20,7 +20,7 @@ const TOPIC_RECORD: [u8; 3] = [1, 2, 0];
 pub(crate) struct Topics(Arc<Mutex<BTreeMap<Uuid, Value>>>);
 
 impl Topics {
-    fn learn(&self, id: Uuid, name: Value) {
+    pub(crate) fn learn(&self, id: Uuid, name: Value) {
         let mut names = lock(&self.0);
         if names.len() >= TOPICS_MAX {
             names.pop_first();

@@ -230,6 +230,20 @@ fn packets_are_found_after_a_snapshot_and_a_large_packet() {
         (proxies.add("hold NEWLEADER-ACK from n2 to n3"), proxies.add("hold NEWLEADER to n2 epoch=1"));
     ends.back(&[&quorum(packet::SNAP, 0, &[])[..], &[2; 999], b"\0\0\0\x01/\0\0\0\x0aBenWas"].concat());
     let new_leader = quorum(packet::NEW_LEADER, 1 << 32, &[]);
+#[test]
+fn fetch_matches_by_a_name_that_no_message_has_shown() {
+    let proxies = Proxies::new();
+    proxies.messages.name_topic(Uuid(9), "t");
+    let rule = proxies.add("watch Fetch request topic=t");
+    let topic = fetch::request::FetchTopic {
+        topic_id: Uuid(9),
+        partitions: vec![Default::default()],
+        ..Default::default()
+    };
+    proxies.connect(1).there(&request(&FetchRequest { topics: vec![topic], ..Default::default() }, 13, 1));
+    proxies.matched(rule);
+}
+
     ends.far.write_all(&[&b"Here"[..], &new_leader].concat()).unwrap();
     hears(&mut ends.near, b"Here");
     assert_eq!(proxies.matched(down), "n3 -> n2: NEWLEADER zxid=0x100000000 epoch=1");

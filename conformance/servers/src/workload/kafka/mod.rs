@@ -411,6 +411,9 @@ impl Workload for Kafka {
         kafka.spawn("quorum".to_owned(), false, view::poll_controller);
         power_losses::of_all_nodes(&kafka, nemesis).await?;
         kafka.partitions = topics::create(&mut kafka.client("admin"), nemesis).await?.into();
+        if let Some(messages) = nemesis.messages() {
+            kafka.partitions.iter().for_each(|it| messages.name_topic(it.id, &it.name));
+        }
         nemesis.until("the new topics", async || kafka.health().await).await?;
         if kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL) {
             kafka.commit_first_offsets(nemesis).await?;

@@ -98,7 +98,7 @@ async fn fetch_at_paces(
     [leader, follower, stuck]: [Node; 3],
 ) -> Step {
     let fetch = |s: &Script, offset| s.follower_fetch((follower, -1), offset, (0, 0));
-    let failure = s.attempt.add_rule(&s.fetch_failure("NOT_LEADER_OR_FOLLOWER"))?;
+    let _stuck = s.attempt.add_rule(&s.fetch_failure("NOT_LEADER_OR_FOLLOWER"))?;
     let removals = [s.watch_isr(&[leader])?, s.watch_isr(&[leader, stuck])?];
     let idle_removal = idle.watch_isr(&[leader])?;
     let (mut end, mut rounds_left, mut pace) = (1, 3, Pace::new());
@@ -113,10 +113,6 @@ async fn fetch_at_paces(
         slow.ok("a follower that falls behind", fetch(slow, 1 + end / 3)).await?;
         end += 1;
         let (isr, slow_isr) = tokio::try_join!(s.isr_at(leader), slow.isr_at(leader))?;
-        // Proxies that do not see the metadata log cannot tell which topic a fetch is for.
-        if slow_isr == [leader] && isr.contains(&stuck) && !failure.has_matched() {
-            return Err(End::Unsupported("no proxy saw a fetch of its topic".to_owned()));
-        }
         rounds_left -= i32::from(slow_isr == [leader] && !isr.contains(&stuck));
         s.attempt.note_wait("followers that fall behind to leave the ISR".to_owned())?;
         pace.next_round().await;
