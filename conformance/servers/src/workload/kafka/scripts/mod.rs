@@ -272,7 +272,7 @@ impl Scripted for Kafka {
         GROUPS => uniform_assignor::{uniform_targets};
         GROUPS => offsets::{subscribed_offsets, stored_lengths, unseen_deletion};
         GROUPS => reloads::{reloaded_groups};
-        GROUPS => steadiness::{unrenewed_timers};
+        GROUPS => steadiness::{unrenewed_timers, unstored_generation};
         GROUPS => random_consumers::{random_consumers};
         GROUPS => group_assignments::{delayed_target, group_epochs, awaited_partitions};
         GROUPS => group_assignments::{converting_successors, common_protocols};

@@ -1,20 +1,25 @@
-//! Scripts about what must stay as it is: a sole controller's epoch, a group's timers, and a replica's directory.
+//! Scripts about what must stay as it is: a sole controller's epoch, a group's timers and unstored generation, and a replica's directory.
 
 use std::time::Duration;
 
-use highwater_wire::ErrorCode;
+use highwater_conformance_history::operation::Node;
+use highwater_core::group::partition_of;
 use highwater_wire::messages::alter_replica_log_dirs::request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
 use highwater_wire::messages::describe_log_dirs::request::DescribableLogDirTopic;
 use highwater_wire::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
+use highwater_wire::{ApiKey, ErrorCode};
 use tokio::time::{Instant, sleep_until};
 
 use super::consumer_groups::Consumer;
 use super::group_failover::OVERSIZE;
-use super::script::Script;
+use super::groups::Member;
+use super::script::{Script, same_code};
 use crate::wire::describe_quorum;
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms};
+use crate::workload::kafka::commits::GROUP_KEY;
+use crate::workload::kafka::view::OFFSETS_TOPIC;
+use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same, sleep_ms};
 
 /// Twice this is more than a leader of several voters lasts without them, by default.
 const QUIET: Duration = Duration::from_millis(1700);
@@ -61,6 +66,46 @@ pub(super) async fn unrenewed_timers(s: &mut Script) -> Step {
         false
     );
     s.settle(&mut [&mut other], &[2]).await
+}
+
+/// A generation is stored only with its assignment, so it shows a coordinator that reloads without need. Meanwhile its broker
+/// loses followers, takes over the coordinators of the node that is cut off, and hands them back.
+pub(super) async fn unstored_generation(s: &mut Script) -> Step {
+    let Roles { lagging, spare, .. } = s.attempt.roles()?;
+    let mut groups = Vec::new();
+    for node in [spare, lagging] {
+        let mut group = s.other(&format!("n{node}"));
+        match group.take_name_at(node, GROUP_KEY).await {
+            Err(End::NotDrawn(_)) => continue,
+            result => result?,
+        }
+        let (epoch, mut member) = (coordinator_epoch(&mut group, node).await?, Member::new(&group, None));
+        member.join(&mut group).await?;
+        groups.push((group, node, epoch, member));
+    }
+    s.await_stage(Stage::Isolated).await?;
+    s.await_takeover().await?;
+    s.await_stage(Stage::Rejoined).await?;
+    let mut result = Err(End::NotDrawn("a coordinator that keeps its leader epoch"));
+    for (mut group, node, epoch, member) in groups {
+        let step = "a member without an assignment, whose coordinator has not changed";
+        let (code, _) = group.ask(step, member.heartbeat(), ErrorCode::NONE).await?;
+        if coordinator_epoch(&mut group, node).await? == epoch {
+            same_code(ApiKey::Heartbeat, step, code, ErrorCode::NONE)?;
+            result = Ok(());
+        }
+        group.ask("the last member", member.leave(), ErrorCode::NONE).await?;
+    }
+    result
+}
+
+/// The leader epoch of the group's partition of `__consumer_offsets`, as this node knows it.
+async fn coordinator_epoch(group: &mut Script, node: Node) -> Step<Option<i32>> {
+    let mut log = group.internal_topic(OFFSETS_TOPIC);
+    log.node = Some(node);
+    let all = log.ok(OFFSETS_TOPIC, log.metadata()).await?.partitions;
+    let index = partition_of(&group.name, all.len() as i32);
+    Ok(all.iter().find(|it| it.partition_index == index).map(|it| it.leader_epoch))
 }
 
 /// AlterReplicaLogDirs for the directory that a replica is in, and for directories and replicas that a broker lacks (KIP-113).
