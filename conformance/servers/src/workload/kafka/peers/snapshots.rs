@@ -36,6 +36,9 @@ const IN_SNAPSHOT: &str = "900000000011";
 const IN_LOG: &str = "900000000012";
 const DISCARDED: &str = "900000000013";
 
+/// The end of the first snapshot. The log soon needs more than 32 bits for its offsets, and so do broker epochs.
+const LARGE_OFFSET: i64 = (1 << 32) - 20;
+
 /// The parts of a snapshot end within its batches. No drawn limit is smaller.
 pub(super) const PART: usize = 701;
 
@@ -277,7 +280,7 @@ impl Others {
     pub(super) async fn install_with(&mut self, voters: &[Voter], more: &[MetadataRecord]) -> Attempt<Fetch> {
         self.log_ends.clear();
         let fetch = self.lead(1).await?;
-        self.send_snapshot(fetch, self.longest_log + 10, voters, more).await
+        self.send_snapshot(fetch, LARGE_OFFSET.max(self.longest_log + 10), voters, more).await
     }
 
     /// Its epoch is neither the leader's nor one that the node has.

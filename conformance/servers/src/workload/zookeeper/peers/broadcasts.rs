@@ -27,6 +27,9 @@ pub(super) const BATCH: i64 = 8;
 const BEFORE_RESTART: usize = 40;
 const AFTER_RESTART: usize = 17;
 
+/// The counter in the zxid of the first snapshot. The proposals that follow pass 2^31, and then no longer fit a signed integer.
+const COUNTER: i64 = (1 << 31) - 2 * BATCH;
+
 /// The time between batches, in which a snapshot may end.
 const PAUSE: Duration = Duration::from_millis(8);
 
@@ -169,8 +172,9 @@ impl Peers {
         }
         let snapshot = self.snapshot.take();
         let replace_history = async || {
-            let start =
-                snapshot.as_deref().map_or(Start::Diff, |tree| Start::Snapshot(tree, |_, zero| zero + 1));
+            let start = snapshot
+                .as_deref()
+                .map_or(Start::Diff, |tree| Start::Snapshot(tree, |_, zero| zero + COUNTER));
             let batches = self.lead_busily(start, 1, client_address).await?;
             self.lead_busily(Start::Truncate(batches[0] - BATCH), BEFORE_RESTART, client_address).await
         };

@@ -15,6 +15,9 @@ use crate::workload::zookeeper::connection::Report;
 /// Zab 1.0.
 pub(super) const PROTOCOL: i32 = 0x1_0000;
 
+/// The first epoch that the server is offered. Those that follow soon need more than 16 bits.
+const LARGE_EPOCH: i64 = (1 << 16) - 4;
+
 /// Reads two snapshots of the same tree, and returns it. The second waits for a while, since a leader may send one at a time.
 async fn read_in_turn(event: &str, fast: &mut Link, slow: &mut Link) -> Played<Vec<u8>> {
     let slowly = async {
@@ -57,8 +60,9 @@ impl Peers {
     /// An epoch becomes the current one with NEWLEADER, also without a transaction, and no sooner.
     pub(super) async fn offer_new_epochs(&mut self) -> Played {
         let later_epoch = |it: Vote| Vote { epoch: it.epoch + 1, zxid: it.zxid - 1, ..it };
+        let ahead = (LARGE_EPOCH - self.accepted.start()).max(3);
         let (mut link, own, epoch) =
-            self.propose("an earlier zxid from a later epoch", later_epoch, 3).await?;
+            self.propose("an earlier zxid from a later epoch", later_epoch, ahead).await?;
         link.send(packet::DIFF, own.zxid, None).await?;
         widen(&mut self.current, epoch);
         link.send(packet::NEW_LEADER, epoch << 32, None).await?;
