@@ -61,7 +61,7 @@ pub(crate) enum FaultArguments {
 
 const RULES: &str = "\
 A rule is: ACTION [next N | all] MESSAGE [request | response] [from PEER] [to PEER] [FIELD=VALUE]...
-  ACTION   hold, delay TIME, drop, error CODE, repeat, copy, watch
+  ACTION   hold, delay TIME, drop, error CODE, repeat, copy, shift N, watch
   MESSAGE  one of Kafka's APIs, one of ZooKeeper's operations or packets, or any
   PEER     n1, n2, ..., nodes, clients
   FIELD    topic, partition, group, client-id, epoch, records, ...

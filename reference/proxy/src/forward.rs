@@ -284,10 +284,14 @@ impl<'a> Pump<'a> {
     /// The bytes to send for a message under a rule. `None` if the rule cannot be applied to it.
     fn prepare(&self, rule: &Rule, message: &Message, frame: &Frame) -> Option<Bytes> {
         match rule.action {
-            Action::Error(_) | Action::Repeat | Action::Copy if !frame.is_whole => None,
+            Action::Error(_) | Action::Shift(_) | Action::Repeat | Action::Copy if !frame.is_whole => None,
             Action::Error(error) => {
                 let Recognised::Known(protocol) = &mut lock(&self.both.state).protocol else { return None };
                 with_error(protocol.as_mut(), rule, message, frame, error)
+            }
+            Action::Shift(offsets) => {
+                let Recognised::Known(protocol) = &mut lock(&self.both.state).protocol else { return None };
+                protocol.shift(frame, offsets, &rule.chosen(message))
             }
             _ => Some(frame.bytes.clone()),
         }
@@ -394,8 +398,7 @@ fn with_error(
     if message.side == Some(Side::Request) {
         return protocol.refuse(frame, error);
     }
-    let chosen: Vec<bool> = message.parts.iter().map(|part| rule.chooses(part, message)).collect();
-    protocol.fail(frame, error, &chosen)
+    protocol.fail(frame, error, &rule.chosen(message))
 }
 
 /// Waits until a message is released or due, and returns where to confirm its delivery. `None` if it is dropped.

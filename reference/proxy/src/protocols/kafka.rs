@@ -8,7 +8,7 @@ use highwater_supervisor::proxy::Direction;
 use highwater_wire::messages::ApiVersionsRequest;
 use highwater_wire::{ApiKey, Uuid};
 
-use super::kafka_apis::{Session, api};
+use super::kafka_apis::{Session, api, shifted};
 use super::outstanding::Outstanding;
 use super::{Decoded, Frame, Next, Protocol, Topics, int_at, short_at, sized};
 use crate::message::{Field, Fields, Kind, Message, PARTS_MAX, Side, Value};
@@ -177,5 +177,9 @@ impl Protocol for Kafka {
 
     fn fail(&mut self, response: &Frame, error: i64, chosen: &[bool]) -> Option<Bytes> {
         (api(self.key)?.failure)(self.version, response.bytes.slice(4..), error.try_into().ok()?, chosen)
+    }
+
+    fn shift(&mut self, response: &Frame, offsets: i64, chosen: &[bool]) -> Option<Bytes> {
+        shifted(self.version, response.bytes.slice(4..), offsets, chosen)
     }
 }

@@ -69,6 +69,11 @@ pub(crate) trait Protocol: Send {
     fn fail(&mut self, _response: &Frame, _error: i64, _chosen: &[bool]) -> Option<Bytes> {
         None
     }
+
+    /// Returns the response just decoded, with higher offsets in the parts that are `chosen`.
+    fn shift(&mut self, _response: &Frame, _offsets: i64, _chosen: &[bool]) -> Option<Bytes> {
+        None
+    }
 }
 
 pub(crate) enum Recognised {

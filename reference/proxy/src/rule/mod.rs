@@ -40,6 +40,7 @@ pub(crate) enum Action {
     Repeat,
     Copy,
     Error(i64),
+    Shift(i64),
     Watch,
 }
 
@@ -99,6 +100,11 @@ impl Rule {
                 [] => self.chooses(&Fields::default(), message),
                 parts => parts.iter().any(|part| self.chooses(part, message)),
             }
+    }
+
+    /// [`Self::chooses`] for each part.
+    pub(crate) fn chosen(&self, message: &Message) -> Vec<bool> {
+        message.parts.iter().map(|part| self.chooses(part, message)).collect()
     }
 
     /// Whether all conditions hold for this part of a message.

@@ -5,6 +5,8 @@ use std::iter::Peekable;
 use std::str::{FromStr, SplitWhitespace};
 use std::time::Duration;
 
+use highwater_wire::ApiKey;
+
 use super::{Action, Condition, Peers, Rule};
 use crate::message::{Field, Kind, Side, Type, Value};
 use crate::protocols::names;
@@ -50,8 +52,14 @@ impl FromStr for Rule {
             Some("repeat") => (Action::Repeat, None),
             Some("copy") => (Action::Copy, None),
             Some("error") => (Action::Error(0), words.next()),
+            Some("shift") => (Action::Shift(offsets(words.next())?), None),
             Some("watch") => (Action::Watch, None),
-            other => return Err(found(other, "an action: hold, delay, drop, repeat, copy, error or watch")),
+            other => {
+                return Err(found(
+                    other,
+                    "an action: hold, delay, drop, repeat, copy, error, shift or watch",
+                ));
+            }
         };
         let count = count(words)?;
         let (kinds, side) = kinds(words)?;
@@ -102,6 +110,11 @@ impl Rule {
             Action::Error(_) if !is_kafka && !all(&|kind| matches!(kind, Kind::Operation(_))) => {
                 "Kafka and ZooKeeper have different error codes: give each its own rule"
             }
+            Action::Shift(_)
+                if self.kinds != [Kind::Api(ApiKey::Fetch.key())] || self.side != Some(Side::Response) =>
+            {
+                "only the offsets in a `Fetch response` can be shifted"
+            }
             _ => return Ok(()),
         };
         Err(RuleError(why.to_owned()))
@@ -113,6 +126,11 @@ fn delay(word: Option<&str>) -> Result<Duration, RuleError> {
     let time =
         time.filter(|time| !time.is_zero() && *time <= DELAY_MAX && time.subsec_nanos() % 1_000_000 == 0);
     time.ok_or_else(|| found(word, "a delay from 1ms to 1h, such as 200ms"))
+}
+
+fn offsets(word: Option<&str>) -> Result<i64, RuleError> {
+    let count = word.and_then(|word| word.parse().ok()).filter(|count| *count > 0);
+    count.ok_or_else(|| found(word, "a number of offsets, from 1"))
 }
 
 fn count(words: &mut Words<'_>) -> Result<Option<u64>, RuleError> {
@@ -227,6 +245,7 @@ impl fmt::Display for Rule {
             Action::Repeat => f.write_str("repeat"),
             Action::Copy => f.write_str("copy"),
             Action::Error(code) => write!(f, "error {}", names::error_name(first(&self.kinds), code)),
+            Action::Shift(offsets) => write!(f, "shift {offsets}"),
             Action::Watch => f.write_str("watch"),
         }?;
         match self.count {

@@ -1,3 +1,4 @@
+use highwater_core::batch::BatchBuilder;
 use highwater_jute::Id;
 use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader};
 use highwater_jute::request::PathRequest;
@@ -93,8 +94,8 @@ fn held_request_outlives_its_sender_and_a_cut() {
 #[test]
 fn closed_election_connection_is_held_by_the_id_in_its_handshake() {
     let proxies = Proxies::new();
-    for (version, address) in [(&[][..], &[][..]), (&[-65536], &[0; 4]), (&[-65535], &[0; 4])] {
     proxies.messages.set_ids(&[(1, 127), (2, 128), (3, 129)].into());
+    for (version, address) in [(&[][..], &[][..]), (&[-65536], &[0; 4]), (&[-65535], &[0; 4])] {
         let handshake = |id: i64| -> Vec<u8> {
             let longs = version.iter().chain([&id]).flat_map(|long| long.to_be_bytes());
             longs.chain(address.iter().copied()).collect()
@@ -152,6 +153,33 @@ fn error_in_a_response_goes_to_the_chosen_partitions() {
 }
 
 #[test]
+fn shift_raises_the_offsets_of_each_batch_in_the_chosen_partitions() {
+    let fetched = |bases: [[i64; 2]; 2]| {
+        let batch = |base| {
+            let mut batch = BatchBuilder::new(base, 3);
+            batch.record(7, None, Some(b"value"));
+            batch.build()
+        };
+        let partition = |(partition_index, bases): (i32, [i64; 2])| fetch::response::PartitionData {
+            partition_index,
+            high_watermark: bases[1],
+            last_stable_offset: bases[0],
+            records: Some(bases.map(batch).concat().into()),
+            ..Default::default()
+        };
+        let partitions = (0..).zip(bases).map(partition).collect();
+        let responses = vec![fetch::response::FetchableTopicResponse { partitions, ..Default::default() }];
+        response::<FetchRequest>(&FetchResponse { responses, ..Default::default() }, 13, 1)
+    };
+    let proxies = Proxies::new();
+    proxies.add("shift 4294967296 Fetch response partition=1");
+    let mut ends = proxies.connect(1);
+    ends.there(&request(&FetchRequest::default(), 13, 1));
+    ends.far.write_all(&fetched([[0, 1], [5, 6]])).unwrap();
+    hears(&mut ends.near, &fetched([[0, 1], [5, 6].map(|base| base + (1 << 32))]));
+}
+
+#[test]
 fn refused_request_never_arrives_and_responses_keep_their_order() {
     let proxies = Proxies::new();
     proxies.add("error MESSAGE_TOO_LARGE Produce request topic=b");
@@ -203,6 +231,20 @@ fn incremental_fetch_matches_by_the_name_of_a_topic_in_its_session() {
 }
 
 #[test]
+fn fetch_matches_by_a_name_that_no_message_has_shown() {
+    let proxies = Proxies::new();
+    proxies.messages.name_topic(Uuid(9), "t");
+    let rule = proxies.add("watch Fetch request topic=t");
+    let topic = fetch::request::FetchTopic {
+        topic_id: Uuid(9),
+        partitions: vec![Default::default()],
+        ..Default::default()
+    };
+    proxies.connect(1).there(&request(&FetchRequest { topics: vec![topic], ..Default::default() }, 13, 1));
+    proxies.matched(rule);
+}
+
+#[test]
 fn zookeeper_request_is_refused_by_its_path() {
     let proxies = Proxies::new();
     proxies.add("error NOAUTH sync request path=/a*");
@@ -230,20 +272,6 @@ fn packets_are_found_after_a_snapshot_and_a_large_packet() {
         (proxies.add("hold NEWLEADER-ACK from n2 to n3"), proxies.add("hold NEWLEADER to n2 epoch=1"));
     ends.back(&[&quorum(packet::SNAP, 0, &[])[..], &[2; 999], b"\0\0\0\x01/\0\0\0\x0aBenWas"].concat());
     let new_leader = quorum(packet::NEW_LEADER, 1 << 32, &[]);
-#[test]
-fn fetch_matches_by_a_name_that_no_message_has_shown() {
-    let proxies = Proxies::new();
-    proxies.messages.name_topic(Uuid(9), "t");
-    let rule = proxies.add("watch Fetch request topic=t");
-    let topic = fetch::request::FetchTopic {
-        topic_id: Uuid(9),
-        partitions: vec![Default::default()],
-        ..Default::default()
-    };
-    proxies.connect(1).there(&request(&FetchRequest { topics: vec![topic], ..Default::default() }, 13, 1));
-    proxies.matched(rule);
-}
-
     ends.far.write_all(&[&b"Here"[..], &new_leader].concat()).unwrap();
     hears(&mut ends.near, b"Here");
     assert_eq!(proxies.matched(down), "n3 -> n2: NEWLEADER zxid=0x100000000 epoch=1");

@@ -18,6 +18,7 @@ fn rule_is_displayed_as_it_is_parsed() {
         "repeat all api120 request",
         "copy AlterPartition request",
         "repeat notification state=looking",
+        "shift 4294967296 all Fetch response to n2",
         "watch sync request",
     ] {
         assert_eq!(line.parse::<Rule>().map(|rule| rule.to_string()), Ok(line.to_owned()));
@@ -42,6 +43,8 @@ fn bad_rule_is_refused_with_what_was_expected() {
         ("repeat Produce response", "can be repeated"),
         ("copy COMMIT", "can be copied"),
         ("error NOT_LEADER Produce response", "did you mean NOT_LEADER_OR_FOLLOWER?"),
+        ("shift 0 Fetch response", "a number of offsets"),
+        ("shift 1 Fetch request", "can be shifted"),
         ("error NONE Produce response", "expected an error"),
         ("error 1 DescribeAcls response", "whose error code the proxy knows"),
     ] {

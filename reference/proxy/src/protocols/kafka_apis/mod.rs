@@ -1,6 +1,7 @@
 //! What Kafka's requests and responses carry, and where their error codes are.
 
 use bytes::Bytes;
+use highwater_core::batch::batches;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{ApiHeader, correlation_of, decode_response};
 use highwater_wire::messages::*;
@@ -137,6 +138,30 @@ fn failure<R: Carries>(version: i16, frame: Bytes, error: i16, chosen: &[bool]) 
     let correlation = correlation_of(&frame).ok()?;
     let response = decode_response::<R>(version, frame).ok()?;
     encode::<R>(response, (version, correlation), error, &mut chosen.iter().copied())
+}
+
+/// A Fetch response whose chosen partitions have higher offsets. `None` if they have no batch.
+pub(super) fn shifted(version: i16, frame: Bytes, offsets: i64, chosen: &[bool]) -> Option<Bytes> {
+    let (correlation, mut has_batch) = (correlation_of(&frame).ok()?, false);
+    let mut response = decode_response::<FetchRequest>(version, frame).ok()?;
+    let partitions = response.responses.iter_mut().flat_map(|topic| &mut topic.partitions);
+    for (partition, _) in partitions.zip(chosen).filter(|(_, is_chosen)| **is_chosen) {
+        // A cleaner leaves gaps only below these.
+        for limit in [&mut partition.high_watermark, &mut partition.last_stable_offset] {
+            *limit = if *limit < 0 { *limit } else { limit.checked_add(offsets)? };
+        }
+        let Some(records) = &mut partition.records else { continue };
+        let mut bytes = Vec::new();
+        // A batch begins with its base offset, which its checksum does not cover. One that is cut off is left out.
+        for batch in batches(records).map_while(Result::ok) {
+            bytes.extend(batch.header().base_offset.checked_add(offsets)?.to_be_bytes());
+            bytes.extend(&batch.bytes()[size_of::<i64>()..]);
+            has_batch = true;
+        }
+        *records = bytes.into();
+    }
+    let frame = Frame::response::<FetchRequest>(&response, version, correlation).ok()?;
+    has_batch.then(|| frame.to_bytes().into())
 }
 
 /// Encodes a response with the error in the chosen parts. `None` if there are none.
