@@ -45,6 +45,7 @@ mod indexes;
 mod internal_logs;
 mod isr;
 mod isr_changes;
+mod large_offsets;
 mod large_passes;
 mod listings;
 mod log_starts;
@@ -187,6 +188,7 @@ impl Scripted for Kafka {
         CLEANUP => indexes::{full_indexes, reopened_indexes, compacted_times};
         CLEANUP => markers::{empty_transactions};
         CLEANUP => large_passes::{large_pass, full_map};
+        CLEANUP => large_offsets::{compacted_gap};
         RECORDS => lowered_limits::{lowered_batch_size};
         CLEANUP => own_settings::{longer_retention, revoked_cleanup, inherited_retention};
         CLEANUP => reused_names::{reused_names};
@@ -229,7 +231,7 @@ impl Scripted for Kafka {
         REPLICAS => logs::{trimmed_tail, whole_tail};
         REPLICAS => adding_replicas::{frozen_watermark, low_watermarks, repeated_move};
         REPLICAS => logs::{recovered_log, long_tail, short_tail, unreplaced_tail, committed_tail, deleted_backlog};
-        REPLICAS => logs::{marker_tail, large_tail};
+        REPLICAS => logs::{marker_tail, large_tail, large_offsets};
         REPLICAS => indexes::{truncated_times, truncated_abort};
         REPLICAS => producer_snapshots::{truncated_producer};
         REPLICAS => isr::{lagging_replica, clean_election, eligible_replica, lowered_minimum, enabled_election};

@@ -26,7 +26,10 @@ const LARGE: usize = 30_000;
 const ONE_REPLICA: (&str, &str) = (MIN_ISR, "1");
 
 async fn begin(s: &mut Script, replicas: &[Node], config: &[(&str, &str)], value_bytes: usize) -> Step<Log> {
-    let mut log = Log::create(s, replicas, config, value_bytes).await?;
+    fill(Log::create(s, replicas, config, value_bytes).await?, s, replicas).await
+}
+
+async fn fill(mut log: Log, s: &mut Script, replicas: &[Node]) -> Step<Log> {
     log.add_transactions(s).await?;
     log.write(s, 2 * BATCHES).await?;
     log.open_transaction(s).await?;
@@ -84,7 +87,23 @@ pub(super) async fn large_tail(s: &mut Script) -> Step {
 
 async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize, value_bytes: usize) -> Step {
     let Roles { isolated, spare, .. } = s.attempt.roles()?;
-    let mut log = begin(s, &[isolated, spare], &[ONE_REPLICA], value_bytes).await?;
+    let log = begin(s, &[isolated, spare], &[ONE_REPLICA], value_bytes).await?;
+    lose_tail(log, s, lost, kept).await
+}
+
+/// The log's offsets pass 2^32. Its replicas begin there, without a gap.
+pub(super) async fn large_offsets(s: &mut Script) -> Step {
+    let Roles { isolated, lagging, spare } = s.attempt.roles()?;
+    let mut log = Log::create(s, &[spare, lagging], &[ONE_REPLICA], SMALL).await?;
+    let start = s.skip_offsets([spare, lagging]).await?;
+    log.start_at(s, start).await?;
+    s.move_to(&[isolated, spare]).await?;
+    let log = fill(log, s, &[isolated, spare]).await?;
+    lose_tail(log, s, BATCHES / 2, 2).await
+}
+
+async fn lose_tail(mut log: Log, s: &mut Script, lost: usize, kept: usize) -> Step {
+    let Roles { isolated, spare, .. } = s.attempt.roles()?;
     s.await_isr(&[isolated, spare]).await?;
 
     s.await_stage(Stage::Isolated).await?;

@@ -44,7 +44,7 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn end(&self) -> i64 {
-        self.batches.last().map_or(0, Batch::end)
+        self.batches.last().map_or(self.start, Batch::end)
     }
 
     pub(super) fn truncate(&mut self, end: i64) {

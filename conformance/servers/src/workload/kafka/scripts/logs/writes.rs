@@ -25,7 +25,7 @@ pub(super) struct Log {
     pub(super) producers: Vec<(Producer, Option<Str>)>,
     /// Kafka may miss a time on a node that has restarted and then truncated (specs/verdicts/workloads.md).
     pub(super) has_exact_times: bool,
-    /// The timestamp at offset 0. It is later than those of the markers.
+    /// The timestamp of the first record. It is later than those of the markers.
     first_time: i64,
     /// The most bytes in a value.
     pub(super) value_bytes: usize,
@@ -77,6 +77,7 @@ impl Log {
     /// A leader that `is_cut_off` gets no batch that needs another node. Its timestamps are the largest.
     fn draw(&mut self, is_cut_off: bool) -> Batch {
         let (rng, base) = (&mut self.rng, self.model.end());
+        let written = self.model.batches.first().map_or(0, |first| base - first.base);
         let (mut kind, mut producer) = (Kind::Plain, None);
         // The first producers write seldom, so that their last batches are in older segments.
         let place = rng.usize(..=self.producers.len()).max(rng.usize(..self.producers.len()));
@@ -102,9 +103,9 @@ impl Log {
         if kind == Kind::Transactional {
             builder = builder.transactional();
         }
-        for offset in base..base + rng.i64(1..=3) {
+        for number in written..written + rng.i64(1..=3) {
             let ahead = if rng.u8(..12) == 0 { 25 } else { rng.i64(-5..=5) } + 400 * i64::from(is_cut_off);
-            let time = self.first_time + 1000 * (offset + ahead) + offset;
+            let time = self.first_time + 1000 * (number + ahead) + number;
             builder.record(time, Some(b"k"), Some(&vec![b'v'; rng.usize(..self.value_bytes)]));
             batch.timestamps.push(time);
         }
@@ -175,9 +176,12 @@ impl Log {
     /// Deletes the records before a batch. A follower of Kafka 4.3.1 may stop at a start within one.
     pub(super) async fn delete_all_but(&mut self, s: &mut Script, batches: usize) -> Step {
         let last = self.model.batches.iter().rev().nth(batches);
-        self.model.start = last.map_or(0, Batch::end).max(self.model.start);
-        let found = s.ok("older batches", s.delete_records(self.model.start)).await?;
-        same("the low watermark", found.low_watermark, self.model.start)
+        self.start_at(s, last.map_or(0, Batch::end).max(self.model.start)).await
+    }
+
+    pub(super) async fn start_at(&mut self, s: &mut Script, start: i64) -> Step {
+        self.model.start = start;
+        same("the low watermark", s.ok("older batches", s.delete_records(start)).await?.low_watermark, start)
     }
 }
 
