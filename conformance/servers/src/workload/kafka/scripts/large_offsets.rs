@@ -2,16 +2,18 @@
 
 use highwater_conformance_history::kafka::LATEST;
 use highwater_conformance_history::operation::Node;
+use highwater_core::batch::BatchBuilder;
 use highwater_wire::messages::ProduceRequest;
 
 use super::cleanup::COMPACT;
 use super::records::FILLER;
 use super::script::Script;
+use crate::client::now;
 use crate::workload::kafka::topics::MIN_ISR;
 use crate::workload::scripts::{End, Roles, Stage, Step, eventually, same};
 
-/// A few batches later, an offset does not fit into 32 bits without a sign either.
-const GAP: i64 = (1 << 32) - 20;
+/// It does not fit into 32 bits, and a few batches later the low 32 bits of an offset wrap around.
+const GAP: i64 = (1 << 33) - 20;
 
 impl Script {
     /// The follower gets a filler behind a gap, and becomes the only replica before it can learn that its log diverges.
@@ -24,7 +26,7 @@ impl Script {
             self.attempt.add_rule(&format!("error NOT_LEADER_OR_FOLLOWER {responses} diverging=yes"))?;
         eventually!(
             self,
-            "whether a follower fetches on from a batch behind a gap of almost 2^32 offsets",
+            "whether a follower fetches on from a batch behind a gap of over 2^32 offsets",
             {
                 // The rule of another script may take a response first.
                 self.ok("a filler", ProduceRequest { acks: 1, ..self.produce_one(FILLER) }).await?;
@@ -46,40 +48,48 @@ impl Script {
         Ok(end)
     }
 
-    /// Returns the record's offset.
-    async fn write_key(&mut self, key: &str) -> Step<i64> {
-        Ok(self.ok("a record behind a gap", self.produce_one(key)).await?.base_offset)
+    /// Several of these batches fit into a segment.
+    async fn append_small(&mut self, key: &str, offset: i64) -> Step {
+        let mut batch = BatchBuilder::default();
+        batch.record(now(), Some(key.as_bytes()), Some(b"v"));
+        self.append(self.produce(batch.build()), offset).await
+    }
+
+    async fn offsets_from(&mut self, offset: i64) -> Step<Vec<i64>> {
+        Ok(self.keyed_records(offset, 1 << 20, false).await?.iter().filter_map(|it| it.offset).collect())
+    }
+
+    /// A fetch from each of the records gets it and the later ones.
+    async fn has_offsets(&mut self, offsets: &[i64]) -> Step {
+        eventually!(self, "the offsets of a log with a gap", self.offsets_from(0).await?, offsets.to_vec());
+        for (place, &from) in offsets.iter().enumerate().skip(1) {
+            same(
+                "the offsets from a record behind a gap",
+                &self.offsets_from(from).await?[..],
+                &offsets[place..],
+            )?;
+        }
+        Ok(())
     }
 }
 
 /// Kafka's indexes hold offsets relative to their segment, in 31 bits. So neither a follower nor the cleaner may put
-/// records from both sides of the gap into one segment.
+/// records from both sides of the gap into one segment, although all would fit.
 pub(super) async fn compacted_gap(s: &mut Script) -> Step {
     let Roles { lagging, spare, .. } = s.attempt.roles()?;
-    s.create_segmented_on(Some(&[lagging, spare]), &[COMPACT[0], COMPACT[1], (MIN_ISR, "1")]).await?;
-    s.append(s.produce_one("a"), 0).await?;
+    let config = [COMPACT[0], COMPACT[1], (MIN_ISR, "1"), ("index.interval.bytes", "1")];
+    s.create_segmented_on(Some(&[lagging, spare]), &config).await?;
+    s.append_small("a", 0).await?;
     let end = s.skip_offsets([lagging, spare]).await?;
-    s.append(s.produce_one("b"), end).await?;
-    let mut offsets = vec![0, end];
-    // After the first pass, what is left of the first two segments would fit into one.
-    for (key, left) in [("c", "a b c"), ("d", "a b c d")] {
-        s.write_key(key).await?;
-        offsets.push(s.write_key(key).await?);
-        s.await_compaction(left, left).await?;
+    for (offset, key) in (end..).zip(["b", "c", "d", "d"]) {
+        s.append_small(key, offset).await?;
     }
+    let left = [0, end, end + 1, end + 3];
+    same("the first offset of a fetch behind a gap", s.offsets_from(end).await?.first(), Some(&end))?;
+    s.await_compaction("a b c d", "a b c d").await?;
+    s.has_offsets(&left).await?;
     s.move_to(&[lagging, spare]).await?;
-    for stage in [Stage::Healthy, Stage::Restarted] {
-        s.await_stage(stage).await?;
-        for (place, &from) in offsets.iter().enumerate() {
-            eventually!(
-                s,
-                "the offsets of the records on both sides of a gap",
-                Vec::from_iter(
-                    s.keyed_records(from, 1 << 20, false).await?.iter().filter_map(|it| it.offset)
-                ),
-                offsets[place..].to_vec()
-            );
-        }
-    }
-    Ok(())
+    s.has_offsets(&left).await?;
+    s.await_stage(Stage::Restarted).await?;
+    s.has_offsets(&left).await
 }

@@ -91,7 +91,7 @@ async fn uncommitted_tail(s: &mut Script, lost: usize, kept: usize, value_bytes:
     lose_tail(log, s, lost, kept).await
 }
 
-/// The log's offsets pass 2^32. Its replicas begin there, without a gap.
+/// The log's offsets are beyond 2^32. Its replicas begin there, without a gap.
 pub(super) async fn large_offsets(s: &mut Script) -> Step {
     let Roles { isolated, lagging, spare } = s.attempt.roles()?;
     let mut log = Log::create(s, &[spare, lagging], &[ONE_REPLICA], SMALL).await?;
