@@ -15,7 +15,7 @@ use crate::arrivals::Arrivals;
 use crate::checks::Link;
 use crate::message::{Kind, Message, Peer, Side};
 use crate::messages::{Holding, Shared};
-use crate::protocols::{Decoded, Frame, Next, Protocol, Recognised, recognise};
+use crate::protocols::{Decoded, Frame, Next, Recognised, recognise};
 use crate::rule::Action;
 use crate::{Rule, lock};
 
@@ -283,16 +283,18 @@ impl<'a> Pump<'a> {
 
     /// The bytes to send for a message under a rule. `None` if the rule cannot be applied to it.
     fn prepare(&self, rule: &Rule, message: &Message, frame: &Frame) -> Option<Bytes> {
-        match rule.action {
-            Action::Error(_) | Action::Shift(_) | Action::Repeat | Action::Copy if !frame.is_whole => None,
-            Action::Error(error) => {
-                let Recognised::Known(protocol) = &mut lock(&self.both.state).protocol else { return None };
-                with_error(protocol.as_mut(), rule, message, frame, error)
+        match (rule.action, &mut lock(&self.both.state).protocol) {
+            (Action::Error(_) | Action::Shift(_) | Action::Repeat | Action::Copy, _) if !frame.is_whole => {
+                None
             }
-            Action::Shift(offsets) => {
-                let Recognised::Known(protocol) = &mut lock(&self.both.state).protocol else { return None };
+            (Action::Error(error), Recognised::Known(protocol)) => match message.side {
+                Some(Side::Request) => protocol.refuse(frame, error),
+                _ => protocol.fail(frame, error, &rule.chosen(message)),
+            },
+            (Action::Shift(offsets), Recognised::Known(protocol)) => {
                 protocol.shift(frame, offsets, &rule.chosen(message))
             }
+            (Action::Error(_) | Action::Shift(_), _) => None,
             _ => Some(frame.bytes.clone()),
         }
     }
@@ -386,19 +388,6 @@ impl<'a> Pump<'a> {
         self.both.connection.count(bytes.len());
         Ok(())
     }
-}
-
-fn with_error(
-    protocol: &mut dyn Protocol,
-    rule: &Rule,
-    message: &Message,
-    frame: &Frame,
-    error: i64,
-) -> Option<Bytes> {
-    if message.side == Some(Side::Request) {
-        return protocol.refuse(frame, error);
-    }
-    protocol.fail(frame, error, &rule.chosen(message))
 }
 
 /// Waits until a message is released or due, and returns where to confirm its delivery. `None` if it is dropped.

@@ -17,7 +17,7 @@ use crate::application::consumer_protocol;
 use crate::workload::kafka::commits::GROUP_KEY;
 use crate::workload::kafka::consumer_members::{LEAVE, LEAVE_STATIC};
 use crate::workload::kafka::view::OFFSETS_TOPIC;
-use crate::workload::scripts::{End, Stage, Step, eventually, same, sleep_ms, wrong};
+use crate::workload::scripts::{Stage, Step, eventually, same, sleep_ms, wrong};
 
 /// The stages in which a [moving group](Script::moving_group) has a new coordinator.
 pub(super) const TERMS: [Stage; 4] = [Stage::Healthy, Stage::Isolated, Stage::Rejoined, Stage::Restarted];
@@ -36,10 +36,7 @@ impl Script {
     pub(super) async fn moving_group(&mut self, suffix: &str) -> Step<Self> {
         let mut group = self.other(suffix);
         if let Ok(roles) = self.attempt.roles() {
-            match group.take_name_at(roles.isolated, GROUP_KEY).await {
-                Err(End::NotDrawn(_)) => {}
-                result => result?,
-            }
+            group.try_name_at(roles.isolated, GROUP_KEY).await?;
         }
         group.ok("a new group", group.commit(1, "")).await?;
         Ok(group)

@@ -1,7 +1,9 @@
 //! Reads what a coordinator writes to its partition of an internal topic.
 
 use highwater_conformance_history::kafka::LATEST;
+use highwater_conformance_history::operation::Node;
 use highwater_core::group::partition_of;
+use highwater_wire::messages::metadata::response::MetadataResponsePartition;
 
 use super::script::Script;
 use crate::records::{self, Decoded};
@@ -20,14 +22,24 @@ impl Script {
         s.partition.name = s.name.clone();
         s
     }
+
+    /// A fork for the partition of the script's name in an internal topic. Also returns that topic's partitions, as `node` or any knows them.
+    pub(super) async fn internal_partition(
+        &mut self,
+        topic: &str,
+        node: Option<Node>,
+    ) -> Step<(Self, Vec<MetadataResponsePartition>)> {
+        let mut s = Self { node, ..self.internal_topic(topic) };
+        let found = s.ok(topic, s.metadata()).await?;
+        let index = partition_of(&self.name, found.partitions.len() as i32);
+        s.partition = Partition::new(topic, 0, found.topic_id, index, Policy::Nothing);
+        Ok((s, found.partitions))
+    }
 }
 
 impl InternalLog {
     pub(super) async fn open_at_end(of: &mut Script, topic: &str) -> Step<Self> {
-        let mut s = of.internal_topic(topic);
-        let found = s.ok(topic, s.metadata()).await?;
-        let index = partition_of(&of.name, found.partitions.len() as i32);
-        s.partition = Partition::new(topic, 0, found.topic_id, index, Policy::Nothing);
+        let (mut s, _) = of.internal_partition(topic, None).await?;
         Ok(Self { offset: s.offset(LATEST).await?, s })
     }
 

@@ -87,14 +87,20 @@ impl Script {
 
     /// Takes a name whose group or transactional id has this node as its coordinator.
     pub(super) async fn take_name_at(&mut self, node: Node, key_type: i8) -> Step {
+        let is_taken = self.try_name_at(node, key_type).await?;
+        is_taken.then_some(()).ok_or(End::NotDrawn("a coordinator on the right node"))
+    }
+
+    /// The same, for a node that may coordinate nothing. The name then stays, and this returns `false`.
+    pub(super) async fn try_name_at(&mut self, node: Node, key_type: i8) -> Step<bool> {
         let base = self.name.clone();
         for number in 0..NAMES_MAX {
             self.name = format!("{base}-{number}").as_str().into();
             if self.coordinator_id(key_type).await? == self.id_of(node) {
-                return Ok(());
+                return Ok(true);
             }
         }
         self.name = base;
-        Err(End::NotDrawn("a coordinator on the right node"))
+        Ok(false)
     }
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use highwater_conformance_history::operation::Node;
-use highwater_core::group::partition_of;
 use highwater_wire::messages::alter_replica_log_dirs::request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
@@ -75,37 +74,50 @@ pub(super) async fn unstored_generation(s: &mut Script) -> Step {
     let mut groups = Vec::new();
     for node in [spare, lagging] {
         let mut group = s.other(&format!("n{node}"));
-        match group.take_name_at(node, GROUP_KEY).await {
-            Err(End::NotDrawn(_)) => continue,
-            result => result?,
+        if !group.try_name_at(node, GROUP_KEY).await? {
+            continue;
         }
-        let (epoch, mut member) = (coordinator_epoch(&mut group, node).await?, Member::new(&group, None));
+        let (before, mut member) = (Coordinators::at(&mut group, node).await?, Member::new(&group, None));
         member.join(&mut group).await?;
-        groups.push((group, node, epoch, member));
+        groups.push((group, node, before, member));
     }
     s.await_stage(Stage::Isolated).await?;
     s.await_takeover().await?;
+    let mut gainers = Vec::new();
+    for (group, node, before, _) in &mut groups {
+        gainers.extend((Coordinators::at(group, *node).await?.led != before.led).then_some(*node));
+    }
     s.await_stage(Stage::Rejoined).await?;
-    let mut result = Err(End::NotDrawn("a coordinator that keeps its leader epoch"));
-    for (mut group, node, epoch, member) in groups {
+    let mut result =
+        Err(End::NotDrawn("a coordinator that keeps its leader epoch and gains another partition"));
+    for (mut group, node, before, member) in groups {
         let step = "a member without an assignment, whose coordinator has not changed";
         let (code, _) = group.ask(step, member.heartbeat(), ErrorCode::NONE).await?;
-        if coordinator_epoch(&mut group, node).await? == epoch {
+        if Coordinators::at(&mut group, node).await?.epoch == before.epoch {
             same_code(ApiKey::Heartbeat, step, code, ErrorCode::NONE)?;
-            result = Ok(());
+            result = if gainers.contains(&node) { Ok(()) } else { result };
         }
         group.ask("the last member", member.leave(), ErrorCode::NONE).await?;
     }
     result
 }
 
-/// The leader epoch of the group's partition of `__consumer_offsets`, as this node knows it.
-async fn coordinator_epoch(group: &mut Script, node: Node) -> Step<Option<i32>> {
-    let mut log = group.internal_topic(OFFSETS_TOPIC);
-    log.node = Some(node);
-    let all = log.ok(OFFSETS_TOPIC, log.metadata()).await?.partitions;
-    let index = partition_of(&group.name, all.len() as i32);
-    Ok(all.iter().find(|it| it.partition_index == index).map(|it| it.leader_epoch))
+/// What a node knows of `__consumer_offsets`.
+struct Coordinators {
+    /// The leader epoch of a group's partition.
+    epoch: Option<i32>,
+    /// How many partitions the node leads.
+    led: usize,
+}
+
+impl Coordinators {
+    async fn at(group: &mut Script, node: Node) -> Step<Self> {
+        let (log, all) = group.internal_partition(OFFSETS_TOPIC, Some(node)).await?;
+        Ok(Self {
+            epoch: all.iter().find(|it| it.partition_index == log.partition.index).map(|it| it.leader_epoch),
+            led: all.iter().filter(|it| it.leader_id == group.id_of(node)).count(),
+        })
+    }
 }
 
 /// AlterReplicaLogDirs for the directory that a replica is in, and for directories and replicas that a broker lacks (KIP-113).

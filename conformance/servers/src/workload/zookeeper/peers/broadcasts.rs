@@ -30,6 +30,9 @@ const AFTER_RESTART: usize = 17;
 /// The counter in the zxid of the first snapshot. The proposals that follow pass 2^31, and then no longer fit a signed integer.
 const COUNTER: i64 = (1 << 31) - 2 * BATCH;
 
+/// The session of the failed requests. No server has opened it.
+const UNKNOWN_SESSION: i64 = 2 << 56;
+
 /// The time between batches, in which a snapshot may end.
 const PAUSE: Duration = Duration::from_millis(8);
 
@@ -81,7 +84,7 @@ impl Broadcast {
     pub(super) fn propose(&mut self, count: i64) {
         for zxid in self.proposed + 1..=self.proposed + count {
             let txn = Txn::Error(ErrorTxn { err: ErrorCode::NoNode.number() });
-            self.propose_for(i64::from(LEADER) << 56, zxid as i32, txn);
+            self.propose_for(UNKNOWN_SESSION, zxid as i32, txn);
         }
     }
 
