@@ -8,6 +8,7 @@ use std::time::Duration;
 use highwater_conformance_history::kafka::{Membership, Op, TxnMarker};
 use highwater_wire::messages::WriteTxnMarkersRequest;
 use highwater_wire::messages::write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use tokio::time::Instant;
 
 use super::batches;
 use super::client::{Client, Failure, TIMEOUT, check, record};
@@ -22,6 +23,10 @@ pub(super) const PRODUCERS: usize = 3;
 
 /// The timeout of the transactions that are left to time out.
 const SHORT_TIMEOUT_MS: i32 = 1000;
+
+/// A producer that has not committed for this long tries nothing else, since the run may be waiting for it. On a slow machine
+/// every transaction with the short timeout expires.
+const OVERDUE: Duration = Duration::from_secs(16);
 
 /// The first version of WriteTxnMarkers with the transaction's version (KIP-1228).
 const MARKERS_WITH_VERSION: i16 = 2;
@@ -51,6 +56,7 @@ struct Application {
     former: Option<Former>,
     /// Producers that have paused. No later marker makes up for one that they miss, and their state must outlast compaction.
     idle: Vec<TxnProducer>,
+    last_commit: Instant,
 }
 
 pub(super) async fn run(
@@ -72,6 +78,7 @@ pub(super) async fn run(
         producer,
         former: None,
         idle: Vec::new(),
+        last_commit: Instant::now(),
     };
     let shared = Arc::clone(&it.client.shared);
     // One that has never committed stays, so that the round does not pass.
@@ -109,11 +116,13 @@ impl Application {
 
     /// Takes a new epoch, or runs one transaction.
     async fn step(&mut self) -> Result<(), Failure> {
+        let is_overdue = self.last_commit.elapsed() > OVERDUE;
         if self.producer.needs_epoch {
             let is_bump = !matches!(self.former, Some(Former::Zombie(_))) && self.client.rng.u8(..3) == 0;
             // Nothing may stay open for longer than `timeout_ms` says.
             let mut next = self.producer.clone();
-            next.timeout_ms = if self.client.rng.bool() { SHORT_TIMEOUT_MS } else { LONG_TIMEOUT_MS };
+            next.timeout_ms =
+                if self.client.rng.bool() && !is_overdue { SHORT_TIMEOUT_MS } else { LONG_TIMEOUT_MS };
             let result = next.init(&mut self.client, is_bump).await;
             next.timeout_ms = if result.is_ok() { next.timeout_ms } else { self.producer.timeout_ms };
             self.producer = next;
@@ -147,6 +156,7 @@ impl Application {
         }
         let is_short = self.producer.timeout_ms == SHORT_TIMEOUT_MS;
         match self.client.rng.u8(..24) {
+            _ if is_overdue => self.end(true).await?,
             0 | 1 => {
                 self.former = Some(Former::Zombie(self.producer.late()));
                 self.producer.needs_epoch = true;
@@ -200,6 +210,7 @@ impl Application {
         self.producer.end(&mut self.client, is_commit).await?;
         if is_commit {
             self.client.shared.context.statuses.succeeded(&self.client.name);
+            self.last_commit = Instant::now();
         }
         self.former = Some(Former::Ended { producer: before.late(), is_commit });
         match self.client.rng.u8(..12) {
