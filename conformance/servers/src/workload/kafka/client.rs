@@ -1,5 +1,6 @@
 //! One client's connections, and what an error says about the outcome of a request.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use highwater_client::connection::PendingResponse;
 use highwater_client::{ClientError, Connection, ConnectionConfig};
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::{Node, Outcome};
-use highwater_wire::{ApiRequest, ErrorCode};
+use highwater_wire::messages::CreateTopicsResponse;
+use highwater_wire::{ApiRequest, ErrorCode, Uuid};
 
 use super::response_partitions::Partitions;
 use super::responses::{Checked, Exchange, SAME_PARTITIONS};
@@ -364,10 +366,26 @@ impl Client {
     ) -> Result<R::Response, Failure> {
         let response = self.send(node, request, highest).await?.response(wait).await?;
         if !self.is_at_controller(node) {
-            let judge = |code| errors::judge(&self.shared, node, R::API_KEY, code, !self.is_script);
-            errors::errors_in(&response).into_iter().for_each(judge);
+            for code in errors::errors_in(&response) {
+                errors::judge(&self.shared, node, R::API_KEY, code, !self.is_script);
+                if code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS {
+                    self.shared.loads[&node].notify_waiters();
+                }
+            }
         }
+        self.name_topics(&response);
         Ok(response)
+    }
+
+    /// Rules name topics, and most messages between the nodes have only their ids. No proxy sees this client's requests, and the
+    /// metadata log may bypass them too.
+    fn name_topics(&self, response: &dyn Any) {
+        if let Some((created, messages)) =
+            response.downcast_ref::<CreateTopicsResponse>().zip(self.shared.messages.as_ref())
+        {
+            let named = created.topics.iter().filter(|it| it.topic_id != Uuid::default());
+            named.for_each(|it| messages.name_topic(it.topic_id, &it.name));
+        }
     }
 }
 

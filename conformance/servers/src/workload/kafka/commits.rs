@@ -31,7 +31,7 @@ use crate::workload::recorder::lock;
 
 /// The first version of OffsetFetch that can ask for all topics, and the last that names them.
 const FETCH_ALL_TOPICS: i16 = 2;
-const FETCH_GROUPS_BY_NAME: i16 = 9;
+pub(super) const FETCH_GROUPS_BY_NAME: i16 = 9;
 
 /// The types of key in FindCoordinator.
 pub(super) const GROUP_KEY: i8 = 0;

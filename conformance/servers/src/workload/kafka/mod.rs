@@ -19,6 +19,7 @@ mod internal_replicas;
 mod isr_changes;
 mod joins;
 mod last_settings;
+mod listings;
 mod lookups;
 mod members;
 mod minority;
@@ -66,6 +67,7 @@ use fastrand::Rng;
 use highwater_conformance_history::kafka::{Membership, Op};
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Capability;
+use highwater_proxy::Messages;
 use highwater_wire::{Str, Uuid};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -141,6 +143,10 @@ struct Shared {
     invalid: Mutex<responses::Reported>,
     /// Notified when a sequence of faults begins, and after the last.
     faults: Notify,
+    /// Notified when a broker has told a client that a coordinator is loading.
+    loads: BTreeMap<Node, Notify>,
+    /// The proxies, if the nodes have any.
+    messages: Option<Messages>,
     /// Limits how many topics the scripts create at once. Hundreds would stall a broker until it is fenced.
     creations: Semaphore,
 }
@@ -376,6 +382,8 @@ impl Workload for Kafka {
 
     async fn start(context: Context<Op>, rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
         let shared = Shared {
+            loads: context.nodes().into_iter().map(|node| (node, Notify::new())).collect(),
+            messages: nemesis.messages(),
             context,
             view: Mutex::default(),
             incarnations: Mutex::default(),
@@ -411,9 +419,6 @@ impl Workload for Kafka {
         kafka.spawn("quorum".to_owned(), false, view::poll_controller);
         power_losses::of_all_nodes(&kafka, nemesis).await?;
         kafka.partitions = topics::create(&mut kafka.client("admin"), nemesis).await?.into();
-        if let Some(messages) = nemesis.messages() {
-            kafka.partitions.iter().for_each(|it| messages.name_topic(it.id, &it.name));
-        }
         nemesis.until("the new topics", async || kafka.health().await).await?;
         if kafka.shared.context.settings.contains_key(EXPIRY_INTERVAL) {
             kafka.commit_first_offsets(nemesis).await?;
@@ -428,6 +433,7 @@ impl Workload for Kafka {
         // The faults on the coordinators' topics pass over one that the view lacks.
         view::refresh(&kafka.shared).await;
         internal_replicas::check(&kafka)?;
+        listings::start(&mut kafka, nemesis).await?;
         kafka.spawn_clients();
         epochs::start(&mut kafka);
         reassignments::start(&mut kafka).await;

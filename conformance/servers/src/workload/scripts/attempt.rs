@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::play::panic_message;
 use highwater_proxy::Messages;
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::ErrorCode;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -298,11 +298,6 @@ impl Attempt {
         let messages = self.messages.clone();
         let messages = messages.ok_or_else(|| End::Unsupported("the nodes have no proxies".to_owned()))?;
         Ok(OwnRule::new(messages, text.parse().expect("a script's rule is valid")))
-    }
-
-    /// The scripts' requests do not pass the proxies, and the metadata log may not either.
-    pub(in crate::workload) fn name_topic(&self, id: Uuid, name: &str) {
-        self.messages.iter().for_each(|messages| messages.name_topic(id, name));
     }
 
     /// One whose requests go on after this one has been given up.

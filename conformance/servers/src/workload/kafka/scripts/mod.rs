@@ -138,7 +138,7 @@ pub(super) const TOPICS: Requirement =
     ("clients/responses/3", "that requests about topics get Kafka's responses");
 pub(super) const GROUPS: Requirement =
     ("clients/responses/4", "that requests about groups get Kafka's responses");
-const TRANSACTIONS: Requirement =
+pub(super) const TRANSACTIONS: Requirement =
     ("clients/responses/5", "that requests about transactions get Kafka's responses");
 pub(super) const REPLICAS: Requirement =
     ("clients/responses/9", "that replicas are elected, truncate and catch up as in Kafka");

@@ -79,7 +79,6 @@ impl Script {
     pub(super) async fn begin_topic(&mut self, topic: CreatableTopic) -> Step<Uuid> {
         let id = self.ok("a new topic", creating(topic)).await?.topic_id;
         lock(&self.topics).insert(self.name.clone());
-        self.attempt.name_topic(id, &self.name);
         self.partition = Partition::new(&self.name, 0, id, 0, Policy::Nothing);
         Ok(id)
     }
