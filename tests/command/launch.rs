@@ -294,7 +294,24 @@ fn cluster_that_does_not_start_names_its_drawn_ids() {
         REFERENCE.replace("{{program}} storage", "[ {{node.id}} != 0 ] || exit 3\n{{program}} storage"),
     );
     let output = ends(3, &["conformance", "--target", &target, "workload", "--nodes=3", "--threads=1"]);
-    contains(&output, &["The node ids were n1=0 n2=1 n3=2"]);
+    contains(&output, &["it starts with node ids from 1, and twice did not with n1=0 n2=1 n3=2"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_cluster_that_does_not_form_with_its_drawn_ids_fails_unless_the_file_has_other_ids() {
+    // The node with the id 0 runs, and never listens.
+    let file = REFERENCE.replace("120s", "10s").replace(
+        r#"["{{program}}", "broker", "{{dir}}/server.properties"]"#,
+        "'[ {{node.id}} != 0 ] || exec sleep 600; exec {{program}} broker {{dir}}/server.properties'",
+    );
+    let run = |code, file: String| {
+        let (home, target) = write(file);
+        let flags = ["--nodes=2", "--threads=1", "--histories", utf8(&home)];
+        ends(code, &[&["conformance", "--target", &target, "workload"], &flags[..]].concat())
+    };
+    contains(&run(1, file.clone()), &["clients/recovery/7", "although its nodes run", "n1=0 n2=1"]);
+    contains(&run(3, file.replace("[node]", "[node]\nenv.NUMBER = '{{id}}'")), &["must be {{node.id}}"]);
 }
 
 #[test]

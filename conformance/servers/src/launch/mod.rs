@@ -150,6 +150,11 @@ impl Launch {
         self.uses("node.id")
     }
 
+    /// Whether all ids in the file are surely `{{node.id}}`. With fixed ports, it may list the nodes without a placeholder.
+    pub(crate) fn has_only_drawn_ids(&self) -> bool {
+        self.has_drawn_ids() && !self.uses("id") && !self.uses("index") && self.node.fixed_ports.is_empty()
+    }
+
     /// Whether a setting may name a path below `{{data}}`. A server in a container may see that directory elsewhere, and would lose
     /// what it wrote there.
     pub(crate) fn sees_data_directory(&self) -> bool {

@@ -23,6 +23,9 @@ use crate::launch::template::PlaceholderError;
 use crate::launch::{CLIENT, CONTROLLER};
 use crate::power_loss::{self, Lost};
 
+/// What the error for an instance says that runs and does not become ready.
+pub(crate) const NOT_READY: &str = "is not ready after";
+
 const CONNECTING: Duration = Duration::from_secs(1);
 
 /// The maximum number of log bytes to search per poll.
@@ -231,7 +234,7 @@ impl Instance<'_> {
             true => String::new(),
             false => format!(". It listens on ports that it was not given: {:?}", Vec::from_iter(ports)),
         };
-        let what = format!("is not ready after {:?}: {why}{others}", self.scope().program().ready_timeout.0);
+        let what = format!("{NOT_READY} {:?}: {why}{others}", self.scope().program().ready_timeout.0);
         self.failure(&what, &format!("{} {}", self.check("command"), self.raise("ready_timeout")))
     }
 

@@ -37,6 +37,7 @@ use cuts::Cuts;
 pub(crate) use exit::{AllowedExits, Exit, KEEPS_RUNNING, tells_of_taken_port, violating_exit};
 pub(crate) use footprint::Footprint;
 use instance::Instance;
+pub(crate) use instance::NOT_READY;
 pub(crate) use logs::Logs;
 use spinning::SpinWatch;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use highwater_client::Connector;
-use highwater_conformance_history::operation::{Node, Protocol, Time};
+use highwater_conformance_history::operation::{Protocol, Time};
 use highwater_conformance_history::{Anomaly, History, Message, Violation};
 use highwater_conformance_suite::targets::workload::WorkloadObserver;
 use highwater_conformance_suite::targets::{Capability, Fault};
@@ -19,12 +19,13 @@ use super::left_out::LeftOut;
 use super::scripts::ScriptFailure;
 use super::sequences::Turns;
 use super::servers::Servers;
-use super::shape::{Shape, draw};
+use super::shape::{Shape, draw, list_ids};
 use super::status::Violated;
 use super::{
-    Clusters, Context, NEVER_SERVED, Nemesis, RECOVERS, Recorder, SERVES, Statuses, Stop, Workload, schedule,
+    Clusters, Context, NEVER_SERVED, Nemesis, RECOVERS, Recorder, Requirement, SERVES, Statuses, Stop,
+    Workload, schedule,
 };
-use crate::nodes::{KEEPS_RUNNING, Logs};
+use crate::nodes::Logs;
 
 /// How long the clients may take to succeed for the first time, before the faults begin anyway.
 const WARM_UP: Duration = Duration::from_secs(30);
@@ -76,11 +77,15 @@ pub(super) struct Played {
 }
 
 impl Played {
-    /// A round whose cluster never served, because a node exited.
-    fn unstarted<W: Workload>(seed: u64, shape: &Shape, found: &str) -> Self {
+    /// A round whose cluster never served, and so violated this clause.
+    fn unstarted<W: Workload>(
+        seed: u64,
+        shape: &Shape,
+        (clause, expected): Requirement,
+        found: &str,
+    ) -> Self {
         let listed = list_ids(&shape.node_ids());
         let description = shape.describe(seed, listed.as_deref());
-        let (clause, expected) = KEEPS_RUNNING;
         let violations = vec![Violation::new(0, clause, found, expected)];
         Self {
             nodes: shape.ids.len(),
@@ -97,22 +102,6 @@ impl Played {
             left_out: LeftOut::default(),
             warnings: Vec::new(),
         }
-    }
-}
-
-/// Such as `n1=0 n2=1`. `None` if each node's id is its number.
-fn list_ids(ids: &BTreeMap<Node, i32>) -> Option<String> {
-    let listed = Vec::from_iter(ids.iter().map(|(node, id)| format!("n{node}={id}"))).join(" ");
-    ids.iter().any(|(node, id)| node != id).then_some(listed)
-}
-
-/// Adds the ids to the cause of a cluster that did not start, unless they are the usual ones.
-fn with_ids(fault: Fault, shape: &Shape) -> Fault {
-    match (fault, list_ids(&shape.node_ids())) {
-        (Fault::Broken(why), Some(ids)) => Fault::Broken(format!(
-            "{why}\nThe node ids were {ids}. If the product refuses those, write {{{{id}}}} for {{{{node.id}}}}"
-        )),
-        (fault, _) => fault,
     }
 }
 
@@ -142,10 +131,10 @@ pub(super) fn play<W: Workload>(
             let shape = draw::<W>(launch, round, &mut rng, &statuses)?;
             match cluster::launch(&runtime, launch, &shape, observer, &statuses) {
                 Ok(cluster) => cluster,
-                Err(Unstarted::Violated(found)) => {
-                    return Ok(Played::unstarted::<W>(round.seed, &shape, &found));
+                Err(Unstarted::Violated(requirement, found)) => {
+                    return Ok(Played::unstarted::<W>(round.seed, &shape, requirement, &found));
                 }
-                Err(Unstarted::Other(fault)) => return Err(with_ids(fault, &shape)),
+                Err(Unstarted::Other(fault)) => return Err(fault),
             }
         }
         Clusters::Simulated(servers) => {

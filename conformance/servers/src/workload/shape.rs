@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
+use highwater_conformance_history::operation::Node;
 use highwater_conformance_suite::targets::Fault;
 
 use super::round::Round;
@@ -69,6 +70,12 @@ impl Shape {
     pub(super) fn serves(&self, id: i32) -> bool {
         !self.has_dedicated_controllers || self.non_voters.contains(&id)
     }
+}
+
+/// Such as `n1=0 n2=1`. `None` if each node's id is its number.
+pub(super) fn list_ids(ids: &BTreeMap<Node, i32>) -> Option<String> {
+    let listed = Vec::from_iter(ids.iter().map(|(node, id)| format!("n{node}={id}"))).join(" ");
+    ids.iter().any(|(node, id)| node != id).then_some(listed)
 }
 
 fn place_of(seed: u64) -> usize {
