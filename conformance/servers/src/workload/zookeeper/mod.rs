@@ -23,6 +23,7 @@ mod scripts;
 mod session;
 mod settings;
 mod snapshots;
+mod stalled_joins;
 mod support;
 
 use std::collections::BTreeMap;

@@ -39,6 +39,9 @@ const OF_TWO: &[Setting] = &[
     (MOST, "23000", 23_000),
 ];
 
+/// A join then has as long as a heartbeat has with [`OF_TWO`].
+const SHORT_JOINS: &[Setting] = &[("tickTime", "300", 300), ("initLimit", "7", 7), ("syncLimit", "9", 9)];
+
 const WHITELIST: (&str, &str) = ("4lw.commands.whitelist", "srvr,conf, ruok");
 
 /// `conf` does not report these, so they come with a setting that it does.
@@ -56,7 +59,14 @@ impl ZooKeeper {
             Err(Reason::needs("an ensemble of one server")),
             Err(Reason::needs("an ensemble of two servers")),
             Err(Reason::needs("an ensemble of one or two servers")),
+            Err(Reason::needs("an ensemble of two servers that have proxies")),
         ];
+        if size == 2 && nemesis.has_proxies() {
+            played[3] = match self.restart_with(nemesis, SHORT_JOINS, &[]).await? {
+                Ok(()) => self.stall_joins(nemesis).await?,
+                lack => lack,
+            }
+        }
         match size {
             1 => played[0] = self.restart_with(nemesis, OF_ONE, &[]).await?,
             2 => {
@@ -70,7 +80,7 @@ impl ZooKeeper {
         if size <= 2 {
             played[2] = self.enforce_authentication(nemesis).await?;
         }
-        let names = ["long-init-limit", "short-sync-limit", "enforced-authentication"];
+        let names = ["long-init-limit", "short-sync-limit", "enforced-authentication", "stalled-joins"];
         for (name, played) in names.into_iter().zip(played) {
             statuses.record_sequence(name, played.err());
         }
