@@ -123,8 +123,19 @@ fn sequences_are_either_chosen_or_excluded_and_only_for_a_workload() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_brokers_give_up_a_stalled_connection() {
-    let (_, history) = run(0, "kafka", "--nodes 2 --workload-time 1s --sequence stalled-connection");
+    let (printed, history) = run(0, "kafka", "--nodes 2 --workload-time 1s --sequence stalled-connection");
     contains(&history, &["watch BrokerHeartbeat request", "watch Fetch response", "watch Fetch request"]);
+    // These come after the history has ended. The report names any that were not played to their end.
+    for name in ["stalled-forwarding", "stalled-producer-ids", "stalled-restarts"] {
+        assert!(!printed.contains(name), "{printed}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_brokers_recover_with_stalled_connections() {
+    let (_, history) = run(0, "kafka", "--nodes 3 --workload-time 30s --sequence stalled-recovery");
+    contains(&history, &["hold Vote response", "hold BrokerRegistration response"]);
 }
 
 #[test]

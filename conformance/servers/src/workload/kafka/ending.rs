@@ -23,7 +23,8 @@ use super::whole_logs::{read_as_follower, read_as_leader, read_at_once};
 use super::{
     Kafka, STANDALONE_GROUPS, TRANSFORM_GROUP, admin, authorizer, batches, commits, corruption, hanging,
     last_settings, members, minority, opposite_defaults, other_settings, peers, reassignments,
-    reconfiguration, retention, scripts, settling, strict_offsets, transactions, unregistration, voters,
+    reconfiguration, retention, scripts, settling, stalled_forwarding, stalled_recovery, strict_offsets,
+    transactions, unregistration, voters,
 };
 use crate::workload::recorder::lock;
 use crate::workload::{DELETES_OFFSETS, Nemesis, Reason, Requirement, Stop, Workload, early_end};
@@ -100,6 +101,8 @@ pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(
 
 async fn last_faults(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
     nemesis.show("changes of settings, brokers and voters");
+    stalled_forwarding::run(kafka, nemesis).await?;
+    stalled_recovery::of_two_nodes(kafka, nemesis).await?;
     reconfiguration::run(kafka, nemesis).await?;
     other_settings::run(kafka, nemesis).await?;
     last_settings::run(kafka, nemesis).await?;

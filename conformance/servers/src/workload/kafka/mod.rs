@@ -45,6 +45,8 @@ mod settling;
 mod shutdown;
 mod stale_high_watermarks;
 mod stalled_connections;
+mod stalled_forwarding;
+mod stalled_recovery;
 mod strict_offsets;
 mod support;
 mod timed_flushes;
@@ -110,6 +112,7 @@ const CREATIONS_MAX: usize = 16;
 const LOST_CONTROLLERS: &str = "lost-controllers";
 const PENDING_SHRINK: &str = "pending-shrink";
 const STALLED_CONNECTION: &str = "stalled-connection";
+const STALLED_RECOVERY: &str = "stalled-recovery";
 const UNCONFIRMED_EXPANSION: &str = "unconfirmed-expansion";
 
 /// What the clients know together.
@@ -363,8 +366,13 @@ impl Workload for Kafka {
         "WriteTxnMarkers request from nodes",
     ];
 
-    const OWN_SEQUENCES: &[(&str, usize)] =
-        &[(LOST_CONTROLLERS, 2), (PENDING_SHRINK, 1), (STALLED_CONNECTION, 1), (UNCONFIRMED_EXPANSION, 2)];
+    const OWN_SEQUENCES: &[(&str, usize)] = &[
+        (LOST_CONTROLLERS, 2),
+        (PENDING_SHRINK, 1),
+        (STALLED_CONNECTION, 1),
+        (STALLED_RECOVERY, 1),
+        (UNCONFIRMED_EXPANSION, 2),
+    ];
 
     const SURVIVES_KILL_WHILE_JOINING: bool = true;
 
@@ -521,6 +529,7 @@ impl Workload for Kafka {
             LOST_CONTROLLERS => dedicated_controllers::lose_all(self, nemesis, rng).await,
             PENDING_SHRINK => isr_changes::pending_shrink(self, nemesis).await,
             STALLED_CONNECTION => stalled_connections::run(self, nemesis, rng).await,
+            STALLED_RECOVERY => stalled_recovery::run(self, nemesis, rng).await,
             UNCONFIRMED_EXPANSION => isr_changes::unconfirmed_expansion(self, nemesis, rng).await,
             _ => Err(Stop::Inconclusive(format!("the suite has no sequence {name}"))),
         }

@@ -12,13 +12,14 @@ use crate::workload::recorder::lock;
 use crate::workload::schedule::{FAILOVER, NO_MATCH};
 use crate::workload::{Completed, Nemesis, Reason, Requirement, Stop, Workload};
 
-const GIVES_UP: Requirement =
+pub(super) const GIVES_UP: Requirement =
     ("clients/recovery/12", "that a broker gives up a request whose response never comes, and sends another");
 
 /// A broker that is slow by chance is fenced too, so a violation takes this many failures in a row.
 const ATTEMPTS: usize = 4;
 
-const NO_CONTROLLER: &str = "no controller is known";
+pub(super) const NO_CONTROLLER: &str = "no controller is known";
+const NEW_CONTROLLER: &str = "the controller changed meanwhile";
 
 pub(super) async fn run(
     kafka: &Kafka,
@@ -56,7 +57,11 @@ async fn stall(
 }
 
 /// The active controller, and another of these nodes. Messages within the controller's own process may bypass the proxies.
-fn controller_and_other(kafka: &Kafka, mut nodes: Vec<Node>, rng: &mut Rng) -> Option<(Node, Node)> {
+pub(super) fn controller_and_other(
+    kafka: &Kafka,
+    mut nodes: Vec<Node>,
+    rng: &mut Rng,
+) -> Option<(Node, Node)> {
     let controller = lock(&kafka.shared.view).controller()?;
     nodes.retain(|node| *node != controller);
     Some((controller, rng.choice(nodes)?))
@@ -110,7 +115,7 @@ async fn stall_heartbeat(
     Ok(match next.has_matched() {
         true => Ok(None),
         false if view().controller() == Some(controller) => Ok(Some(broker)),
-        false => Err("the controller changed meanwhile".into()),
+        false => Err(NEW_CONTROLLER.into()),
     })
 }
 
@@ -128,18 +133,32 @@ async fn stall_metadata_fetch(
     let Some((_held, next)) = stall(nemesis, &response, &response).await? else {
         return Ok(Err(NO_MATCH.into()));
     };
-    let has_fetched = async || match lock(&kafka.shared.view).controller() {
-        _ if next.has_matched() => Ok(Ok(())),
-        Some(other) if other != leader => Ok(Err("the controller changed meanwhile".into())),
-        _ => Err("its last fetch got no response, and it has opened no other connection for one".to_owned()),
+    let has_fetched = async || match next.has_matched() {
+        true => Ok(()),
+        false => {
+            Err("its last fetch got no response, and it has opened no other connection for one".to_owned())
+        }
     };
-    nemesis
-        .require(
-            GIVES_UP,
-            &format!("n{follower} to fetch the metadata log from n{leader} again"),
-            has_fetched,
-        )
-        .await
+    let what = format!("n{follower} to fetch the metadata log from n{leader} again");
+    require_with(kafka, nemesis, leader, &what, has_fetched).await
+}
+
+/// Repeats an attempt until it succeeds, or the controller changes, which would give the node a new connection.
+pub(super) async fn require_with(
+    kafka: &Kafka,
+    nemesis: &mut Nemesis<'_, Op>,
+    controller: Node,
+    what: &str,
+    mut attempt: impl AsyncFnMut() -> Result<(), String>,
+) -> Result<Completed, Stop> {
+    let attempt = async || {
+        let result = attempt().await;
+        match lock(&kafka.shared.view).controller() == Some(controller) {
+            true => result.map(Ok),
+            false => Ok(Err(NEW_CONTROLLER.into())),
+        }
+    };
+    nemesis.require(GIVES_UP, what, attempt).await
 }
 
 async fn stall_fetch(kafka: &Kafka, nemesis: &mut Nemesis<'_, Op>, rng: &mut Rng) -> Result<Completed, Stop> {
