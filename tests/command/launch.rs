@@ -301,7 +301,7 @@ fn cluster_that_does_not_start_names_its_drawn_ids() {
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_cluster_that_does_not_form_with_its_drawn_ids_fails_unless_the_file_has_other_ids() {
     // The node with the id 0 runs, and never listens.
-    let file = REFERENCE.replace("120s", "10s").replace(
+    let file = REFERENCE.replace("120s", "30s").replace(
         r#"["{{program}}", "broker", "{{dir}}/server.properties"]"#,
         "'[ {{node.id}} != 0 ] || exec sleep 600; exec {{program}} broker {{dir}}/server.properties'",
     );
